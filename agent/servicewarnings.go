@@ -28,7 +28,11 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "cannot read the list of published ports: "+err.Error(), http.StatusBadRequest)
 		return
 	}
-	warnings := portWarnings(a.dataPlane.Status().Err, r.PathValue("id"), published)
+	planeErr := a.dataPlane.Status().Err
+	warnings := portWarnings(planeErr, r.PathValue("id"), published)
+	taken := slices.DeleteFunc(published, func(p swarm.PortConfig) bool {
+		return len(portWarnings(planeErr, "", []swarm.PortConfig{p})) == 0
+	})
 	volumes := sync.OnceValue(func() (list []*volume.Volume) {
 		if a.cfg.VolumeList != nil {
 			list, _ = a.cfg.VolumeList.NamedVolumes(r.Context()) // the user does without these warnings
@@ -42,10 +46,11 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	var notes []string
+	var closed []swarm.PortConfig
 	for _, c := range a.worker.runningContainers(r.PathValue("id")) {
 		if warnings = append(warnings, c.DomainWarnings(domainPorts)...); r.URL.Query().Get("only") != "domains" {
 			warnings = slices.Concat(warnings, c.Warnings(), c.VolumeWarnings(volumes))
-			notes = append(notes, c.Notes()...)
+			notes, closed = append(notes, c.Notes()...), append(closed, c.ClosedPorts()...)
 		}
 	}
 	if tasks := startedTasks(a.worker, r.PathValue("id")); len(tasks) > 0 && r.URL.Query().Get("only") == "" {
@@ -60,7 +65,7 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 	distinct := func(texts []string) []string { return slices.Compact(slices.Sorted(slices.Values(texts))) }
 	var response any = distinct(slices.Concat(warnings, notes))
 	if r.URL.Query().Get("notes") == "apart" {
-		response = api.ReplicaWarnings{Warnings: distinct(warnings), Notes: distinct(notes)}
+		response = api.ReplicaWarnings{Warnings: distinct(warnings), Notes: distinct(notes), Closed: closed, Taken: taken}
 	}
 	_ = json.NewEncoder(w).Encode(response) // the leader tolerates a missing response
 }

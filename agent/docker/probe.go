@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/agent/docker/internal/procinfo"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
@@ -78,6 +80,17 @@ func (c *Controller) Exposed(runs bool) (list []protocol.Expectation) {
 		}
 	}
 	return list
+}
+
+// ClosedPorts returns the published ports on whose targets the container does not listen.
+func (c *Controller) ClosedPorts() []swarm.PortConfig {
+	p := c.newProbe()
+	return slices.DeleteFunc(slices.Clone(endpointPorts(c.task)), func(port swarm.PortConfig) bool {
+		target := protocol.Target{UDP: port.Protocol == swarm.PortConfigProtocolUDP}
+		target.Port = uint16(port.TargetPort)
+		isUnknown := p.tcp() == nil || port.Protocol == swarm.PortConfigProtocolSCTP
+		return isUnknown || p.whyClosed(target) == ""
+	})
 }
 
 // shortfall is the first way in which a container misses its baseline. Its text is "" if there is none.

@@ -3,6 +3,8 @@ package api
 import (
 	"bytes"
 	"encoding/json"
+
+	"github.com/docker/docker/api/types/swarm"
 )
 
 // ReplicaWarnings is what a node knows to be wrong with its replicas of a service.
@@ -10,6 +12,8 @@ type ReplicaWarnings struct {
 	Warnings []string
 	// Notes are about states that may be intended.
 	Notes []string `json:",omitempty"`
+	// Closed has a published port once for each replica that does not listen on it. Another program holds Taken ones.
+	Closed, Taken []swarm.PortConfig `json:",omitempty"`
 }
 
 // UnmarshalJSON also reads the plain list of warnings that nodes before 0.7 send.

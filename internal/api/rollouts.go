@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
 )
@@ -27,6 +28,10 @@ type ReleaseOutcome struct {
 	// ServiceID is set if the reason is a service, and Broken if it is domains that have become worse.
 	ServiceID string           `json:",omitempty"`
 	Broken    []DomainResponse `json:",omitempty"`
+	// Failing has the domains that are down or return 400, without failing the release.
+	Failing []DomainResponse `json:",omitempty"`
+	// Deadline is when the wait for the domains in Reason ends at the latest.
+	Deadline time.Time `json:",omitzero"`
 	// Open has the domains that need more probes, or after a failure those that may recover.
 	Open []OpenDomain `json:"-"`
 	// Unchecked is set if a domain could not be probed.

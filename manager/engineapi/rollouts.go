@@ -3,6 +3,7 @@ package engineapi
 import (
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -59,7 +60,18 @@ func (s *Server) releaseOutcome(c Manager, w http.ResponseWriter, r *http.Reques
 		return reply(w, http.StatusOK, stored)
 	}
 	s.siteProbes.Advance(r.Context(), c.Dial, snap, stack.NewestID(), stack.WithProbes)
-	return reply(w, http.StatusOK, stack.Outcome(r.URL.Query().Get("patient") == "true"))
+	result := stack.Outcome(r.URL.Query().Get("patient") == "true")
+	ctx, cancel := context.WithTimeout(r.Context(), siteprobe.QuickLimit)
+	defer cancel()
+	domains, before := stack.Domains()
+	for i, d := range domains {
+		j := slices.IndexFunc(result.Failing, func(a api.DomainResponse) bool { return a.URL == d.URL() })
+		// Only for a domain that is new or did not respond, because a plain server may let a handshake time out.
+		if result.State == cluster.ReleaseSucceeded && j >= 0 && before[i].Expected == 0 {
+			result.Failing[j].ExpectsTLS = siteprobe.ExpectsTLS(ctx, c.Dial, snap, d)
+		}
+	}
+	return reply(w, http.StatusOK, result)
 }
 
 // statusesBefore probes the requested stack's domains, and returns their HTTP statuses for [releases.Stack.Before].

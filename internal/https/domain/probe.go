@@ -17,4 +17,6 @@ type Probe struct {
 	// Exact also allows the pseudo-statuses of package outcome, such as NoConnection. Leaders before 0.7 know only HTTP
 	// statuses.
 	Exact bool `json:",omitempty"`
+	// Handshake asks for a TLS handshake instead of a request. Nodes before 0.8 ignore it.
+	Handshake bool `json:",omitempty"`
 }

@@ -24,7 +24,7 @@ type ProbeDial = func(context.Context, netip.AddrPort) (net.Conn, error)
 // Probe returns for each domain the status that a visitor who passes its access restrictions would get from a proxy
 // with this table. The requests appear in neither the metrics nor the access log.
 func Probe(ctx context.Context, t Table, req domain.Probe, dial ProbeDial) []int {
-	statuses := probeAll(ctx, t, req.Domains, dial, openfiles.Own().Probes())
+	statuses := probeAll(ctx, t, req, dial, openfiles.Own().Probes())
 	if !req.Exact {
 		for i, status := range statuses {
 			statuses[i] = outcome.AsHTTP(status)
@@ -33,7 +33,7 @@ func Probe(ctx context.Context, t Table, req domain.Probe, dial ProbeDial) []int
 	return statuses
 }
 
-func probeAll(ctx context.Context, t Table, domains []cluster.Domain, dial ProbeDial, atOnce int) []int {
+func probeAll(ctx context.Context, t Table, req domain.Probe, dial ProbeDial, atOnce int) []int {
 	p := New(Options{})
 	if dial != nil {
 		p.dial = func(ctx context.Context, _, address string) (net.Conn, error) {
@@ -44,12 +44,12 @@ func probeAll(ctx context.Context, t Table, domains []cluster.Domain, dial Probe
 	t.Sites = nil
 	_ = p.Apply(t) // only certificates can fail
 	ctx = context.WithValue(ctx, dialLimit{}, 2*p.limits.dial)
-	statuses := make([]int, len(domains))
+	statuses := make([]int, len(req.Domains))
 	var probes errgroup.Group
 	probes.SetLimit(atOnce)
-	for i, d := range domains {
+	for i, d := range req.Domains {
 		probes.Go(func() error {
-			statuses[i] = p.routes.Load().hosts[d.Name].probe(ctx, d)
+			statuses[i] = p.routes.Load().hosts[d.Name].probe(ctx, d, req.Handshake)
 			return nil
 		})
 	}
@@ -58,13 +58,16 @@ func probeAll(ctx context.Context, t Table, domains []cluster.Domain, dial Probe
 }
 
 // probe follows redirects only within the domain's service, so that it passes the rules of no other. s may be nil.
-func (s *host) probe(ctx context.Context, d cluster.Domain) int {
+func (s *host) probe(ctx context.Context, d cluster.Domain, handshake bool) int {
 	first := s.route(cleanPath(d.Path))
 	if first == nil || first.path != d.Path { // a shorter path may be another service's
 		return outcome.NoConnection
 	}
 	if first.rules != nil && first.rules.Closed {
 		return outcome.Blocked
+	}
+	if handshake {
+		return probe.Handshake(ctx, d, first.probeTargets())
 	}
 	return probe.Get(ctx, d, func(path string) []probe.Dial {
 		if r := s.route(cleanPath(path)); r != nil && r.service == first.service {

@@ -31,7 +31,8 @@ func TestProbesTakeTurns(t *testing.T) {
 		}
 		time.Sleep(10 * time.Millisecond)
 	})
-	got := probeAll(t.Context(), r.table(slow), slices.Repeat([]cluster.Domain{{Name: shop}}, 20), nil, 2)
+	req := domain.Probe{Domains: slices.Repeat([]cluster.Domain{{Name: shop}}, 20)}
+	got := probeAll(t.Context(), r.table(slow), req, nil, 2)
 	if !slices.Equal(got, slices.Repeat([]int{200}, 20)) {
 		t.Errorf("statuses: %v", got)
 	}

@@ -143,7 +143,7 @@ func (w Waiter) watchTasks(
 			return svc, s.result.Err()
 		case s.result.State != outcome.Succeeded:
 			if !out.quiet {
-				out.notice(monitor.explainLongWait(ctx, &w, svc, s.tasks))
+				out.notice(monitor.explainLongWait(ctx, &w, s))
 			}
 		case len(current) > 0 && !slices.ContainsFunc(current, mayStillRun): // Docker's display would wait forever
 			out.message(message{ID: "verify", Status: "Service " + w.ServiceName(id) + ": all tasks are complete"})

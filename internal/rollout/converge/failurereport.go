@@ -12,22 +12,18 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 // This file builds the error that a command prints when a service does not converge: which task failed or is stuck and
 // why, an excerpt of its output, and what to do next.
 
-const (
-	// reportTimeout limits the requests that explain a failure. They follow the command's own time limit.
-	reportTimeout = 10 * time.Second
-	// longWait is when a command shows the output of a replica that it still waits for.
-	longWait = 30 * time.Second
-)
+// reportTimeout limits the requests that explain a failure. They follow the command's own time limit.
+const reportTimeout = 10 * time.Second
 
 // serviceMonitor collects what explains the failure of one service.
 type serviceMonitor struct {
@@ -37,9 +33,8 @@ type serviceMonitor struct {
 	awaitsExit bool
 	// lastFailed is kept here because the task history may be too short to have it later.
 	lastFailed *swarm.Task
-	// explained is set once a long wait has been explained, and quoted is the output that was shown then.
+	// explained is set once a long wait for one of its replicas has been explained.
 	explained bool
-	quoted    string
 }
 
 // recordFailures takes the service's up-to-date tasks.
@@ -58,38 +53,6 @@ func (m *serviceMonitor) lastFailure() string {
 		return ""
 	}
 	return taskError(*m.lastFailed)
-}
-
-// explainLongWait returns, once, which replica a long wait is for and what it has written. Otherwise it returns "".
-func (m *serviceMonitor) explainLongWait(ctx context.Context, w *Waiter, svc swarm.Service, tasks []swarm.Task) string {
-	if m.explained || time.Since(m.began) < longWait {
-		return ""
-	}
-	t := m.taskToShow(svc, tasks)
-	hasStarted := !cluster.Before(t.Status.State, swarm.TaskStateStarting)
-	// In a long update that goes well, some replica has always just started.
-	if t.ID == "" || !hasStarted || !outcome.EndedEarly(t) && w.ClusterTime(ctx).Sub(t.CreatedAt) < slowAfter {
-		return ""
-	}
-	m.explained = true
-	headline := describeTask(ctx, w.Client, svc, t)
-	if outcome.HasFailed(t) { // the progress has the other errors
-		headline += ": " + taskError(t)
-	}
-	return joinLines("Still waiting: "+headline, m.newOutput(ctx, w.Client, t))
-}
-
-// newOutput quotes a task, unless that would repeat an earlier quote.
-func (m *serviceMonitor) newOutput(ctx context.Context, cl client.APIClient, t swarm.Task) string {
-	output := joinLines(taskOutput(ctx, cl, t)...)
-	switch withoutNumbers(output) {
-	case "":
-		return ""
-	case withoutNumbers(m.quoted):
-		return "Its output is shown above."
-	}
-	m.quoted = output
-	return "Its output:\n" + output
 }
 
 // explain adds to the error of a wait which task failed or waits and why, its output, and what to do. The first line
@@ -121,8 +84,12 @@ func (m *serviceMonitor) explain(ctx context.Context, w Waiter, id string, err e
 		headline = strings.Replace(headline, " "+statuscode.TaskFailed.Text(t.ID), "", 1)
 		headline += strings.TrimSuffix("; "+describeTask(ctx, w.Client, svc, t)+": "+cause, ": ")
 	}
+	if before, after, found := strings.Cut(headline, members.Detected); found {
+		headline = before + w.once(members.Detected) + after
+	}
 
 	lines := []string{headline}
+	var output []string
 	if outcome.IsUpdating(svc) && t.Status.Err == "" { // the update may say what it waits for
 		lines = append(lines, "Status: "+svc.UpdateStatus.Message)
 	}
@@ -133,17 +100,22 @@ func (m *serviceMonitor) explain(ctx context.Context, w Waiter, id string, err e
 	case t.Status.State == swarm.TaskStatePending:
 		lines = append(lines, reasonLines(pendingReasons(ctx, w.Client, t.ID))...)
 	default:
-		lines = append(lines, m.newOutput(ctx, w.Client, t))
+		output = taskOutput(ctx, w.Client, t)
 	}
-	if m.quoted != "" {
+	if output != nil {
+		lines = append(lines, "Its output:", joinLines(output...))
 		lines = append(lines, "To see all output, run 'miniswarm service logs "+name+"'.")
 	} else {
 		lines = append(lines, "To see all tasks, run 'miniswarm service ps --no-trunc "+name+"'.")
 	}
 	if t.Status.Err != "" {
-		lines = append(lines, w.downtimeHint(svc, tasks))
+		lines = append(lines, w.once(w.downtimeHint(svc, tasks)))
 	}
-	lines = append(lines, m.taskHint(t), w.nextStep(svc, t, err), stoppedHint(svc))
+	lines = append(lines, w.once(m.taskHint(t)))
+	for step := range strings.SplitSeq(w.nextStep(svc, t, err), "\n") {
+		lines = append(lines, w.once(step))
+	}
+	lines = append(lines, stoppedHint(svc))
 	return timeout.Explained{Err: report{text: joinLines(lines...), cause: err}}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -20,7 +21,7 @@ var ErrStranded = errors.New("a replica is stranded")
 // Replacements is the wait of a node's drain. It waits until some slots of a service run on other nodes, or are not to
 // run any more. It returns [ErrStranded] if the only slots left are those that wait for their volumes.
 func (w Waiter) Replacements(ctx context.Context, node, service string, slots []int) error {
-	monitor := &serviceMonitor{}
+	monitor := &serviceMonitor{began: time.Now()}
 	w.Since = w.ClusterTime(ctx)
 	var stranded error
 	err := Poll(ctx, func() (bool, error) {
@@ -49,6 +50,9 @@ func (w Waiter) Replacements(ctx context.Context, node, service string, slots []
 		}
 		monitor.recordFailures(svc, tasks)
 		svc.UpdateStatus = nil // a drain also moves the replicas of a paused update
+		if notice := monitor.explainLongWait(ctx, &w, state{service: svc, tasks: tasks}); notice != "" {
+			fmt.Fprintln(w.Err, notice)
+		}
 		return false, w.evaluate(ctx, svc, tasks).Err()
 	})
 	if err == nil {

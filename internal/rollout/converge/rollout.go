@@ -204,7 +204,7 @@ func (r *Rollout) pollOnce(ctx context.Context, mayGiveUp func(*trackedService) 
 			r.adviseInitStep(f, s.tasks)
 			ready = append(ready, f)
 		case !r.board.quiet:
-			r.board.notice(f.monitor.explainLongWait(ctx, &r.w, s.service, s.tasks))
+			r.board.notice(f.monitor.explainLongWait(ctx, &r.w, s))
 		}
 	}
 	r.succeed(ctx, ready)
@@ -224,7 +224,7 @@ func (r *Rollout) succeed(ctx context.Context, ready []*trackedService) {
 	}
 	_ = g.Wait() // no function returns an error
 	for i, f := range ready {
-		f.ended, f.ready = true, true
+		f.ended, f.ready, f.closedPorts = true, true, warnings[i].Closed
 		r.board.finish(f)
 		warnings[i].URLs = nil // the command's last line has them
 		r.w.printWarnings(f.ID, warnings[i], r.board.quiet)

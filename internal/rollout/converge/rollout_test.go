@@ -104,7 +104,8 @@ func startRollout(t *testing.T, stories map[string]timeline) (*Rollout, *storyDa
 	go func() { _ = server.Serve(ln) }()
 	t.Cleanup(func() { cl.Close(); server.Close() })
 	stream := streams.NewOut(out)
-	return Waiter{Client: d, Out: stream, Err: stream, Terminal: stream, Since: d.began}.Rollout(false, 2), d, out
+	w := Waiter{Client: d, Out: stream, Err: stream, Terminal: stream, Since: d.began, Shown: make(map[string]bool)}
+	return w.Rollout(false, 2), d, out
 }
 
 func written(name string) Written { return Written{ID: name, Name: name, Headline: name} }

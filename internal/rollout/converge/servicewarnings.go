@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
@@ -48,4 +51,17 @@ func (w Waiter) printWarnings(id string, response api.WarningsResponse, quiet bo
 		line := fmt.Sprintf("Warning: service %s on %s: %s", w.ServiceName(id), nodes, warning.Message)
 		fmt.Fprintln(w.Err, screen.WithoutControls(line))
 	}
+}
+
+// ClosedPorts returns the published ports that do not respond, by service ID.
+func (r *Rollout) ClosedPorts(ctx context.Context) map[string][]swarm.PortConfig {
+	closed := make(map[string][]swarm.PortConfig)
+	hasChanged := slices.ContainsFunc(r.services, func(f *trackedService) bool { return !f.Unchanged })
+	for _, f := range r.services {
+		closed[f.ID] = f.closedPorts
+		if hasChanged && len(f.closedPorts) > 0 { // they may have opened during the wait for other services
+			closed[f.ID] = r.w.nodeWarnings(ctx, f.ID).Closed
+		}
+	}
+	return closed
 }

@@ -30,7 +30,8 @@ type trackedService struct {
 	skipped      bool // its update was paused before it had a task, as when a peer in its etcd cluster fails
 	ended, ready bool
 	err          error
-	stopDeadline time.Time // for the replicas that were scaled away
+	closedPorts  []swarm.PortConfig // when it was ready
+	stopDeadline time.Time          // for the replicas that were scaled away
 }
 
 var conditionText = map[compose.Condition]string{

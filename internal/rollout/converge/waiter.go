@@ -5,6 +5,7 @@ package converge
 
 import (
 	"cmp"
+	"context"
 	"time"
 
 	"github.com/docker/cli/cli/streams"
@@ -28,6 +29,10 @@ type Waiter struct {
 	// IsNewNote reports whether the user has yet to see a note, a warning about something that may be intended, for a
 	// service. If it is nil, all notes are printed.
 	IsNewNote func(service, text string) bool
+	// UndoHint says how to undo the change during a long wait. If it is nil, the hint is about the service alone.
+	UndoHint func(context.Context) string
+	// Shown has the hints that the command has printed, and is shared by its waiters. If it is nil, hints are repeated.
+	Shown map[string]bool
 
 	// oldLeader is set once a leader has not known the route for results.
 	oldLeader bool
@@ -57,3 +62,14 @@ func (c *Changes) RememberName(id, name string) {
 
 // ServiceName returns the name of a service, or its id if the name is not known.
 func (c *Changes) ServiceName(id string) string { return cmp.Or(c.names[id], id) }
+
+// once returns a hint, or "" if the command has shown it.
+func (w Waiter) once(hint string) string {
+	if w.Shown[hint] {
+		return ""
+	}
+	if w.Shown != nil {
+		w.Shown[hint] = true
+	}
+	return hint
+}

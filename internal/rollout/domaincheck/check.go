@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -146,9 +147,13 @@ func (c Check) Evaluate(probes Probes) api.ReleaseOutcome {
 	for svc, d := range c.sites {
 		expected, known := c.expectedOf(svc, d)
 		a := describe(svc, d, expected)
-		site := outcome.EvaluateSite(
-			outcome.Site{Baseline: expected, New: !known, Timeout: a.ReadyTimeout, Probes: probes[a.URL]})
+		probed := outcome.Site{Baseline: expected, New: !known, Timeout: a.ReadyTimeout, Probes: probes[a.URL]}
+		site := outcome.EvaluateSite(probed)
 		a = WithStatus(a, site.Status)
+		isRejected := site.Status == http.StatusBadRequest // unlike 404, it is rarely meant for visitors
+		if site.State == outcome.Succeeded && site.Total > 0 && (outcome.IsDown(site.Status) || isRejected) {
+			total.Failing = append(total.Failing, a)
+		}
 		share := ""
 		if site.Bad < site.Total {
 			share = fmt.Sprintf(" (%d of %d probes failed)", site.Bad, site.Total)
@@ -161,6 +166,7 @@ func (c Check) Evaluate(probes Probes) api.ReleaseOutcome {
 			total.Open = append(total.Open, api.OpenDomain{Domain: d, Expected: expected})
 			if site.Bad > 1 && outcome.IsBroken(site.Status) {
 				waits = append(waits, a.String())
+				total.Deadline = slices.MaxFunc([]time.Time{total.Deadline, probed.Deadline()}, time.Time.Compare)
 			}
 		case site.Total == 0, expected == outcome.NotProbed && outcome.IsBroken(site.Status):
 			total.Unchecked = true

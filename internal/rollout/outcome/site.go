@@ -49,6 +49,14 @@ type Site struct {
 	Probes []Probe
 }
 
+// Deadline returns from when on a bad probe decides the result. The site must have a probe.
+func (s Site) Deadline() time.Time {
+	if s.New { // it often listens before its database is initialized
+		return s.Probes[0].Time.Add(min(s.Timeout, newSiteTimeout))
+	}
+	return s.Probes[0].Time.Add(s.Timeout)
+}
+
 // SiteResult is the state of a [Site]. A site that was down before, or could not be probed, does not fail a release.
 type SiteResult struct {
 	State State
@@ -108,10 +116,10 @@ func (r *siteRun) add(p Probe) (decided bool) {
 	switch age := p.Time.Sub(began); {
 	case r.result.Total < minProbes:
 		return false
-	case age >= r.Timeout:
+	case !p.Time.Before(r.Deadline()):
 		return true
-	case r.New: // it often listens before its database is initialized
-		return age >= newSiteTimeout
+	case r.New:
+		return false
 	case MayBeStarting(p.Status): // but not if it mostly works, as with nginx's rate limit
 		return age >= BadResponseTimeout && !r.isMostlyBad()
 	case p.Status == NoResponse:

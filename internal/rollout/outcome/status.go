@@ -17,6 +17,8 @@ const (
 	RedirectLoop = -3
 	// Blocked means that the proxy refuses all visitors, because it cannot read the access restrictions.
 	Blocked = -4
+	// ExpectsTLS means that a replica has responded to a TLS handshake. No request has this status.
+	ExpectsTLS = -5
 )
 
 // A pure package does not import net/http.

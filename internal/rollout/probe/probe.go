@@ -4,6 +4,8 @@ package probe
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -91,6 +93,23 @@ func servesGRPC(ctx context.Context, host string, dial Dial) bool {
 	status, header, err := send(call, dial)
 	isGRPC := err == nil && status == http.StatusOK && strings.HasPrefix(header.Get("Content-Type"), "application/grpc")
 	return isGRPC && header.Get("Grpc-Status") != unavailable
+}
+
+// Handshake returns [outcome.ExpectsTLS] if a replica presents a certificate, and otherwise [outcome.NoConnection].
+func Handshake(ctx context.Context, d cluster.Domain, replicas []Dial) int {
+	trustsNobody := &tls.Config{ServerName: d.Name, RootCAs: x509.NewCertPool()}
+	for _, dial := range replicas {
+		conn, err := dial(ctx)
+		if err != nil {
+			continue
+		}
+		err = tls.Client(conn, trustsNobody).HandshakeContext(ctx)
+		conn.Close()
+		if _, hasCertificate := errors.AsType[*tls.CertificateVerificationError](err); hasCertificate {
+			return outcome.ExpectsTLS
+		}
+	}
+	return outcome.NoConnection
 }
 
 // newRequest returns a request as the proxy forwards it.

@@ -84,3 +84,9 @@ func Before(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, dom
 	}
 	return before
 }
+
+// ExpectsTLS reports whether a domain's port responds to a TLS handshake. A plain server may log that as an error.
+func ExpectsTLS(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, d cluster.Domain) bool {
+	statuses, _ := Send(ctx, dial, snap, domain.Probe{Domains: []cluster.Domain{d}, Limit: time.Second, Handshake: true})
+	return statuses[0] == outcome.ExpectsTLS
+}

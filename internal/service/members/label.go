@@ -31,12 +31,15 @@ func CheckLabel(spec *swarm.ServiceSpec) error {
 		"use one service per member, or remove the label", cluster.LabelStore)
 }
 
+// Detected is the text of [DetectionNote].
+const Detected = " (detected store; the label " + cluster.LabelStore + " overrides this)"
+
 // DetectionNote returns what a message about a member adds if no label has made it one.
 func DetectionNote(member *cluster.Service) string {
 	if Declared(&member.Spec) != "" {
 		return ""
 	}
-	return " (detected store; the label " + cluster.LabelStore + " overrides this)"
+	return Detected
 }
 
 // declaredStores groups services by their labels. A name counts only within a stack, so that a deploy key cannot join,

@@ -99,7 +99,7 @@ func (w Wait) String() string {
 	if !w.For.Changing && w.Problem != "" { // every turn includes a start, which is no news
 		text += ": it " + w.Problem
 	}
-	return text + DetectionNote(w.For.Service)
+	return text
 }
 
 // HowToContinue returns the advice for an update or a move that has given up on a member. retry starts it again.

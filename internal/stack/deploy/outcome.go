@@ -38,6 +38,7 @@ const announceAfter = 15 * time.Second
 func (r *release) waiter(ctx context.Context) converge.Waiter {
 	w := r.env.Waiter()
 	w.OfRelease, w.Since, w.FailFast = r.id != "", r.since, r.rollsBack
+	w.UndoHint = r.undoHint
 	if w.Since.IsZero() {
 		w.Since = w.ClusterTime(ctx)
 	}
@@ -75,7 +76,7 @@ func (r *release) awaitOutcome(ctx context.Context, rollout *converge.Rollout) e
 		}
 		if !announced && result.Reason != "" && time.Since(began) > announceAfter {
 			announced = true
-			fmt.Fprintln(r.env.Out(), "Waiting:", result.Reason)
+			rollout.Announce(ctx, result.Reason, result.Deadline)
 		}
 		retry.Sleep(ctx, outcomeInterval) // the next read reports the end of ctx
 	}
@@ -85,6 +86,7 @@ func (r *release) awaitOutcome(ctx context.Context, rollout *converge.Rollout) e
 	if r.outcome.State == cluster.ReleaseFailed {
 		return r.explain(ctx, rollout, errors.New(r.outcome.Reason))
 	}
+	r.closedPorts = rollout.ClosedPorts(ctx)
 	return nil // the last report tells what has superseded a release
 }
 
@@ -116,7 +118,7 @@ func (r *release) awaitFailureAction(ctx context.Context, failure error) error {
 	// After an error, the report only lacks these lines.
 	services, _ := r.env.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: filterOf(r.stack)})
 	w := r.waiter(ctx)
-	w.Rollback = true
+	w.Rollback, w.UndoHint = true, nil
 	for _, svc := range services {
 		if !outcome.IsUpdating(svc) || !statuscode.UpdateIn(svc.UpdateStatus).RolledBack {
 			continue

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
@@ -44,6 +46,8 @@ type release struct {
 	// since is when it began by the leader's clock, and outcome is what the leader has last said about it.
 	since   time.Time
 	outcome api.ReleaseOutcome
+	// closedPorts has the published ports that did not respond at its end, by service ID.
+	closedPorts map[string][]swarm.PortConfig
 	// overtakenBy is the number of a newer release, once a report has told of one.
 	overtakenBy int
 	edits       edits

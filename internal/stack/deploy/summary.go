@@ -41,50 +41,101 @@ func (r *release) printSuccess(ctx context.Context) {
 	for _, note := range r.outcome.Notes {
 		fmt.Fprintln(r.env.Out(), note)
 	}
-	var addresses, ports []string
 	// After an error, the line only lacks its addresses.
-	services, _ := r.env.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: filterOf(r.stack)})
+	services, _ := r.env.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: filterOf(r.stack), Status: true})
 	slices.SortFunc(services, func(a, b swarm.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
+	up, down := r.addresses(services)
+	parts := []string{strings.TrimSuffix(r.summary("succeeded in")+": "+shortList(up), ": ")}
+	if len(down) > 0 {
+		parts = append(parts, "not responding: "+shortList(down))
+	}
+	var failing []string
+	for _, a := range r.outcome.Failing {
+		text := a.String()
+		if a.ExpectsTLS {
+			text += " (its port expects TLS; point the domain at a plain HTTP port)"
+		}
+		failing = append(failing, text)
+	}
+	parts = append(parts, shortList(failing), r.edits.sentence())
+	parts = slices.DeleteFunc(parts, func(s string) bool { return s == "" })
+	fmt.Fprintln(r.env.Out(), strings.Join(parts, " - ")) // a period would become a part of a URL
+}
+
+// addresses divides the domains and ports by whether they respond. It leaves out the outcome's failing domains.
+func (r *release) addresses(services []swarm.Service) (up, down []string) {
+	var ports []string
 	for _, svc := range services {
+		isDown := svc.ServiceStatus != nil && svc.ServiceStatus.RunningTasks == 0
 		for _, d := range domain.Of(&svc.Spec) {
-			address := domain.Address(d)
-			if settings.ReadyTimeoutOf(svc.Spec.Labels) == 0 {
-				address += " (unchecked)"
+			switch address := domain.Address(d); {
+			case slices.ContainsFunc(r.outcome.Failing, func(a api.DomainResponse) bool { return a.URL == d.URL() }):
+			case isDown:
+				down = append(down, address)
+			case settings.ReadyTimeoutOf(svc.Spec.Labels) == 0, r.outcome.Unchecked:
+				up = append(up, address+" (unchecked)")
+			default:
+				up = append(up, address)
 			}
-			addresses = append(addresses, address)
 		}
 		for _, p := range svc.Endpoint.Ports {
 			port := strings.TrimSuffix(fmt.Sprintf("port %d/%s", p.PublishedPort, cluster.Transport(p)), "/tcp")
-			if p.PublishedPort != 0 && !slices.Contains(ports, port) {
-				ports = append(ports, port)
+			list := &ports
+			if isDown || slices.Contains(r.closedPorts[svc.ID], p) {
+				list = &down
+			}
+			if p.PublishedPort != 0 && !slices.Contains(*list, port) {
+				*list = append(*list, port)
 			}
 		}
 	}
-	if addresses = append(addresses, ports...); len(addresses) > maxAddresses {
-		addresses = append(addresses[:maxAddresses], fmt.Sprint("and ", len(addresses)-maxAddresses, " more"))
-	}
-	line := strings.TrimSuffix(r.summary("succeeded in")+": "+strings.Join(addresses, ", "), ": ")
-	if withheld := r.edits.sentence(); withheld != "" {
-		line += " - " + withheld // a period would become a part of the last URL
-	}
-	fmt.Fprintln(r.env.Out(), line)
+	return append(up, ports...), down
 }
 
-// rollbackMayHelp reports whether something has changed since the last good release. If the history cannot be read, it
-// says no.
-func (r *release) rollbackMayHelp(ctx context.Context) bool {
+func shortList(addresses []string) string {
+	if more := len(addresses) - maxAddresses; more > 0 {
+		return fmt.Sprintf("%s, and %d more", strings.Join(addresses[:maxAddresses], ", "), more)
+	}
+	return strings.Join(addresses, ", ")
+}
+
+// history returns the stack's releases, the newest first, or none if they cannot be read.
+func (r *release) history(ctx context.Context) []api.Release {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
 	defer cancel()
 	stack, _ := daemonclient.Read[api.Stack](ctx, r.env.Client(), api.StackHistory, nil, r.stack)
 	slices.SortFunc(stack.Releases, func(a, b api.Release) int { return b.Number - a.Number })
+	return stack.Releases
+}
+
+func isGood(r api.Release) bool {
+	return r.State == cluster.ReleaseSucceeded || r.State == api.ReleaseUnchecked
+}
+
+// rollbackMayHelp reports whether something has changed since the last good release.
+func (r *release) rollbackMayHelp(ctx context.Context) bool {
 	changed := len(r.outcome.Broken) > 0
-	for _, o := range stack.Releases {
-		if o.State == cluster.ReleaseSucceeded || o.State == api.ReleaseUnchecked {
+	for _, o := range r.history(ctx) {
+		if isGood(o) {
 			return changed
 		}
 		changed = changed || len(o.Changes) > 0
 	}
 	return false
+}
+
+// undoHint says how to leave a release that is under way. During a rollback, the default target is that rollback's own.
+func (r *release) undoHint(ctx context.Context) string {
+	history := r.history(ctx)
+	if r.id == "" || len(history) == 0 {
+		return ""
+	}
+	for _, o := range history {
+		if isGood(o) && o.Number != history[0].Restores {
+			return fmt.Sprintf("To roll back now, run 'miniswarm stack rollback %s %d'.", r.stack, o.Number)
+		}
+	}
+	return "There is no other successful release to roll back to; you can deploy a fix at any time."
 }
 
 // withSummary ends the error of a failed release with its number, what visitors get now, and the next step.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
@@ -43,6 +45,36 @@ func TestLastLineMarksADomainWhoseCheckIsOff(t *testing.T) {
 		})
 		if (&release{env: env, stack: "shop"}).printSuccess(t.Context()); !strings.HasSuffix(env.out.String(), want) {
 			t.Errorf("with %s: %s", limit, &env.out)
+		}
+	}
+}
+
+func TestLastLineSeparatesWhatDoesNotRespond(t *testing.T) {
+	env := newServedEnv(t, func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `[{"ID":"a","Spec":{"Name":"a","Labels":{"miniswarm.domain":"a.test,tls.test"}},
+			"Endpoint":{"Ports":[{"PublishedPort":1},{"PublishedPort":2}]}},
+			{"Spec":{"Name":"b"},"ServiceStatus":{},"Endpoint":{"Ports":[{"PublishedPort":3}]}}]`)
+	})
+	r := release{env: env, stack: "shop", closedPorts: map[string][]swarm.PortConfig{"a": {{PublishedPort: 2}}}}
+	r.outcome.Failing = []api.DomainResponse{{URL: "https://tls.test", Status: http.StatusBadRequest, ExpectsTLS: true}}
+	const want = "s: https://a.test, port 1 - not responding: port 2, port 3 - " +
+		"https://tls.test returns 400 Bad Request (its port expects TLS"
+	if r.printSuccess(t.Context()); !strings.Contains(env.out.String(), want) {
+		t.Error(&env.out)
+	}
+}
+
+func TestUndoHintNamesAnotherGoodRelease(t *testing.T) {
+	const good = `{"Number":1,"State":"succeeded"},`
+	for history, want := range map[string]string{
+		`{"Number":1}`: "no other",
+		good + `{"Number":2,"State":"failed"},{"Number":3}`:                 "rollback shop 1'",
+		good + `{"Number":2,"State":"failed"},{"Number":3,"Restores":1}`:    "no other",
+		good + `{"Number":2,"State":"succeeded"},{"Number":3,"Restores":1}`: "rollback shop 2'",
+	} {
+		env := newServedEnv(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"Releases":[%s]}`, history) })
+		if got := (&release{env: env, stack: "shop", id: "r"}).undoHint(t.Context()); !strings.Contains(got, want) {
+			t.Errorf("%s: %s", history, got)
 		}
 	}
 }

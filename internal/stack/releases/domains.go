@@ -150,7 +150,8 @@ func (s *Stack) sitesOutcome(r *cluster.Release) api.ReleaseOutcome {
 	}
 	if name := s.leavesStopped(); name != "" && result.State == cluster.ReleaseFailed {
 		warning := result.Reason + "; it has been broken since " + name + " was scaled to 0"
-		return api.ReleaseOutcome{State: cluster.ReleaseSucceeded, Warnings: []string{warning}}
+		failing := slices.Concat(result.Broken, result.Failing)
+		return api.ReleaseOutcome{State: cluster.ReleaseSucceeded, Warnings: []string{warning}, Failing: failing}
 	}
 	for _, a := range result.Broken {
 		site := s.snap.ServiceNamed(a.Service)

@@ -42,7 +42,7 @@ func (ns *Networks) reuseOrRemove(
 		// The cluster has removed that network and given its addresses to the wanted one.
 		reason = fmt.Sprintf("cannot create network %s yet: its addresses overlap with the old network %s, "+
 			"which was removed from the cluster", want.Name, have.Name)
-		advice = "no action is needed: miniswarm stops their tasks and then continues"
+		advice = "miniswarm stops their tasks and then continues"
 	case was.ID != want.ID:
 		return "", nil
 	case want.Ingress && ns.blocksOtherNodes(ctx, have):

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
@@ -52,7 +53,7 @@ func addDrainWait(rc *recordingCLI, update *cobra.Command) {
 		if err := run(cmd, args); err != nil {
 			return err
 		}
-		if err = waitForDrain(ctx, rc, node.ID, tasks); errors.Is(err, converge.ErrStranded) {
+		if err = waitForDrain(ctx, rc, node.ID, args[0], tasks); errors.Is(err, converge.ErrStranded) {
 			return err
 		}
 		return timeout.Advise(ctx, err,
@@ -62,7 +63,7 @@ func addDrainWait(rc *recordingCLI, update *cobra.Command) {
 
 // waitForDrain waits until the tasks that a node had run elsewhere and have ended there. It returns at once if the
 // node is not drained. It fails if replicas cannot run because the node has their volumes.
-func waitForDrain(ctx context.Context, rc *recordingCLI, node string, tasks []swarm.Task) error {
+func waitForDrain(ctx context.Context, rc *recordingCLI, node, name string, tasks []swarm.Task) error {
 	rec := rc.recorder()
 	n, _, err := rec.NodeInspectWithRaw(ctx, node)
 	if err != nil || n.Spec.Availability != swarm.NodeAvailabilityDrain {
@@ -74,9 +75,14 @@ func waitForDrain(ctx context.Context, rc *recordingCLI, node string, tasks []sw
 			slots[t.ServiceID] = append(slots[t.ServiceID], t.Slot)
 		}
 	}
+	w := rc.Waiter()
+	w.UndoHint = func(context.Context) string {
+		return "To end the drain, run 'miniswarm node update --availability active " + name +
+			"'; replicas that have moved do not move back."
+	}
 	var errs, stranded []error
 	for _, service := range slices.Sorted(maps.Keys(slots)) {
-		if err := rc.Waiter().Replacements(ctx, node, service, slots[service]); errors.Is(err, converge.ErrStranded) {
+		if err := w.Replacements(ctx, node, service, slots[service]); errors.Is(err, converge.ErrStranded) {
 			stranded = append(stranded, err)
 		} else if errs = append(errs, err); ctx.Err() != nil {
 			break
@@ -85,7 +91,11 @@ func waitForDrain(ctx context.Context, rc *recordingCLI, node string, tasks []sw
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+	stopping := time.Now()
 	err = converge.Poll(ctx, func() (bool, error) {
+		if time.Since(stopping) >= converge.LongWait {
+			w.Announce(ctx, "tasks on "+name+" are stopping, each within its stop grace period", time.Time{})
+		}
 		n, _, err := rec.NodeInspectWithRaw(ctx, node)
 		if err != nil || n.Status.State == swarm.NodeStateDown { // such a node does not report that its tasks end
 			return true, err

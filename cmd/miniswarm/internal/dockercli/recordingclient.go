@@ -72,7 +72,7 @@ func (c *recordingCLI) editOutput(run func() error, edit func(string) string) er
 func (c *recordingCLI) Waiter() converge.Waiter {
 	rec := c.recorder()
 	return converge.Waiter{
-		Changes: rec.Changes, Client: rec.APIClient, Out: c.Out(), Err: c.Err(), Terminal: c.terminal,
+		Changes: rec.Changes, Client: rec.APIClient, Out: c.Out(), Err: c.Err(), Terminal: c.terminal, Shown: rec.hints,
 	}
 }
 
@@ -83,7 +83,7 @@ func (c *recordingCLI) Describe(err error) string { return c.describe(err) }
 func (c *recordingCLI) recorder() *recordingClient {
 	c.once.Do(func() {
 		daemonclient.KeepReasons(c.Cli.Client())
-		c.client = &recordingClient{APIClient: c.Cli.Client()}
+		c.client = &recordingClient{APIClient: c.Cli.Client(), hints: make(map[string]bool)}
 	})
 	return c.client
 }
@@ -92,6 +92,7 @@ func (c *recordingCLI) recorder() *recordingClient {
 type recordingClient struct {
 	client.APIClient
 	converge.Changes
+	hints map[string]bool // see [converge.Waiter.Shown]
 	// plan collects the changes of a dry run; nil makes the changes.
 	plan *dryrun.Request
 	// showStopped makes ServiceRemove record the tasks that it stops.

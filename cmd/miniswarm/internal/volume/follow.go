@@ -20,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
+	"github.com/miniswarm/miniswarm/internal/rollout/converge"
 )
 
 // This file waits for the transfers of "volume move" and "volume copy", which the leader runs, and prints their
@@ -40,7 +41,13 @@ func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet bo
 			continue
 		}
 		line := progressLine{out: dc.Terminal()}
+		began, announced := time.Now(), make(map[bool]bool) // by Ended, which changes the way back
 		t, err := awaitTransfer(ctx, dc, plan.ID, func(t api.Transfer) {
+			if !quiet && !announced[t.Ended] && time.Since(began) >= converge.LongWait {
+				began, announced[t.Ended] = time.Now(), true
+				line.clear()
+				announceLongWait(ctx, dc.Err(), t)
+			}
 			if !quiet {
 				line.show(t)
 			}
@@ -53,6 +60,23 @@ func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet bo
 		errs = append(errs, reportEnd(dc.Out(), t, plan.Done))
 	}
 	return errors.Join(errs...)
+}
+
+// announceLongWait says what a transfer waits for, and how to undo it.
+func announceLongWait(ctx context.Context, out *streams.Out, t api.Transfer) {
+	what, undo := t.Volumes[0]+": "+stepText(t), ""
+	for _, r := range t.Replicas {
+		if !r.Running {
+			what += "; " + r.Name + ": " + r.Problem
+		}
+	}
+	if !t.Ended {
+		undo = fmt.Sprintf("To cancel, run 'miniswarm volume %s %s --cancel'.", verb(t.Kind), t.Volumes[0])
+	} else if t.Kind == cluster.TransferMove && t.Error == "" {
+		undo = fmt.Sprintf("To move back while %s is active, run 'miniswarm volume move %s %[1]s'.", t.From, t.Volumes[0])
+	}
+	w := converge.Waiter{Err: out, UndoHint: func(context.Context) string { return undo }}
+	w.Announce(ctx, what, time.Time{})
 }
 
 // awaitTransfer returns the transfer when it has ended, and its replicas run or are stuck.

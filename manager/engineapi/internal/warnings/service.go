@@ -97,11 +97,13 @@ func ForService(
 		maps.Copy(nodes, hidden)
 		return nil
 	})
+	var reports []api.ReplicaWarnings // guarded by mu
 	for _, id := range nodesWithWarnings(snap, svc, len(ports) > 0) {
 		g.Go(func() error {
 			response, err := fetchNodeWarnings(ctx, c, id, svc.ID, ports, domains)
 			mu.Lock()
 			defer mu.Unlock()
+			reports = append(reports, response)
 			for _, m := range slices.Concat(response.Warnings, response.Notes) {
 				isNote[m] = slices.Contains(response.Notes, m)
 				nodes[m] = append(nodes[m], nodename.In(snap, id))
@@ -110,7 +112,11 @@ func ForService(
 		})
 	}
 	_ = g.Wait() // see warningsTimeout; nodes of earlier releases do not respond either
+	running := 0
 	for t := range snap.TasksOfService(svc.ID) {
+		if t.Running() {
+			running++
+		}
 		if svc.UpdateStatus != nil && t.Running() && options.Unchecked(t.ID) &&
 			statuscode.CauseOf(t) != cluster.CauseChecked {
 			nodes[uncheckedWarning] = append(nodes[uncheckedWarning], nodename.In(snap, t.NodeID))
@@ -121,7 +127,23 @@ func ForService(
 		slices.Sort(nodes[m])
 		warnings = append(warnings, api.ServiceWarning{Nodes: slices.Compact(nodes[m]), Message: m, Note: isNote[m]})
 	}
-	return api.WarningsResponse{Warnings: warnings, URLs: domain.URLs(domains)}
+	closed := closedPorts(svc.Endpoint.Ports, running, reports)
+	return api.WarningsResponse{Warnings: warnings, URLs: domain.URLs(domains), Closed: closed}
+}
+
+// closedPorts returns the ports on which no running replica listens, or that other programs hold on all nodes.
+func closedPorts(ports []swarm.PortConfig, running int, reports []api.ReplicaWarnings) []swarm.PortConfig {
+	closed, taken := make(map[swarm.PortConfig]int), make(map[swarm.PortConfig]int)
+	for _, r := range reports {
+		for _, p := range r.Closed {
+			closed[p]++
+		}
+		for _, p := range r.Taken {
+			taken[p]++
+		}
+	}
+	mayBeOpen := func(p swarm.PortConfig) bool { return closed[p] < running && taken[p] < len(reports) }
+	return slices.DeleteFunc(slices.Clone(ports), mayBeOpen)
 }
 
 // nodesWithWarnings returns the nodes that may have warnings about a service: all for ports in the routing mesh, and

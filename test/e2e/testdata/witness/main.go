@@ -21,6 +21,7 @@
 //	witness spin             keep one CPU busy
 //	witness leak MIB         take that much memory, bit by bit, and keep it
 //	witness hold HOST:PORT   listen there, and hang up on whoever calls, until killed
+//	witness tls HOST:PORT    serve only HTTPS there, until killed
 //
 // VERSION in its environment is repeated in each response, DRAIN is how long it serves on after SIGTERM, and ALSO is a
 // second address for HTTP. ONLY4 is one without IPv6. After a request for /sick/, its health check fails. One
@@ -39,6 +40,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/signal"
 	"strconv"
@@ -114,6 +116,13 @@ func run(args []string) error {
 		return watchTerminal()
 	case args[0] == "work" && (len(args) == 2 || len(args) == 3):
 		return work(args[1:])
+	case args[0] == "tls" && len(args) == 2:
+		ln, err := net.Listen("tcp", args[1])
+		if err != nil {
+			return err
+		}
+		(&httptest.Server{Listener: ln, Config: &http.Server{}}).StartTLS()
+		select {}
 	case args[0] == "hold" && len(args) == 2:
 		ln, err := net.Listen("tcp", args[1])
 		if err != nil {

@@ -1,0 +1,27 @@
+package warnings
+
+import (
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+)
+
+func TestPortIsClosedOnlyIfItIsEverywhere(t *testing.T) {
+	port := []swarm.PortConfig{{PublishedPort: 80}}
+	for name, c := range map[string]struct {
+		running, closed int
+		reports         []api.ReplicaWarnings
+	}{
+		"no replica":         {0, 1, []api.ReplicaWarnings{{}}},
+		"no replica listens": {1, 1, []api.ReplicaWarnings{{Closed: port}, {}}},
+		"one may listen":     {2, 0, []api.ReplicaWarnings{{Closed: port}, {}}},
+		"taken on one node":  {1, 0, []api.ReplicaWarnings{{Taken: port}, {}}},
+		"taken on all nodes": {1, 1, []api.ReplicaWarnings{{Taken: port}}},
+	} {
+		if got := closedPorts(port, c.running, c.reports); len(got) != c.closed {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
