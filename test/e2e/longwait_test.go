@@ -14,11 +14,12 @@ func TestLongWaitsAndDeadAddressesAreNamed(t *testing.T) {
 	c := ownCluster(t, "waits", lab.Options{Nodes: 3})
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2", "vm3"}
 	c.createCluster(t)
-	run := func(command string, want ...string) {
+	run := func(command string, want ...string) string {
 		t.Helper()
 		s := c.run(t.Context(), t, "vm1", nil, strings.Fields(command)...)
 		t.Logf("%s\n%s%s", command, s.out, s.err)
 		expectParts(t, fmt.Sprint(s.out, s.err, "exit ", s.code), want...)
+		return s.err
 	}
 	deploy := func(name, services string) string {
 		return "stack deploy -c " + writeFile(t, "compose.yml", `x-base: &base
@@ -61,7 +62,13 @@ services:`+services) + " " + name
 	const drain = "node update --availability drain --timeout 45s "
 	var waits sync.WaitGroup
 	waits.Go(func() { run(drain+"vm2", "Still waiting, for up to", "vm2_app.1 on vm1", "--availability active vm2'") })
-	waits.Go(func() { run(drain+"--move-volumes vm3", "Still waiting, for up to", "volume move vm3_data vm3'") })
+	waits.Go(func() {
+		expectNone(t, run(drain+"--move-volumes vm3", "Still waiting, for up to", "volume move vm3_data vm3'"), "--cancel")
+	})
+	waits.Go(func() {
+		run("service update --timeout 45s --env-add LATE=1h site_web", "Still waiting", "service rollback site_web'")
+		run("service rollback site_web", "exit 0")
+	})
 	var update sync.WaitGroup
 	defer update.Wait()
 	broken := mail("144") + " --rollback-on-failure"

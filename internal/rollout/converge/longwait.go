@@ -112,7 +112,7 @@ func (w Waiter) undoHint(ctx context.Context, svc swarm.Service) string {
 	case svc.PreviousSpec == nil:
 		hint = "There is no previous version to roll back to; you can update or remove the service at any time."
 	}
-	return w.once(strings.TrimSpace("Ctrl-C only stops waiting. " + hint))
+	return w.once(strings.TrimSpace("Ctrl-C undoes nothing. " + hint))
 }
 
 // Announce prints the notice, once, for a wait that is not for a service. It needs an UndoHint.

@@ -43,6 +43,7 @@ func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet bo
 		line := progressLine{out: dc.Terminal()}
 		began, announced := time.Now(), make(map[bool]bool) // by Ended, which changes the way back
 		t, err := awaitTransfer(ctx, dc, plan.ID, func(t api.Transfer) {
+			plans[i].Done = t.Ended // then it cannot be canceled
 			if !quiet && !announced[t.Ended] && time.Since(began) >= converge.LongWait {
 				began, announced[t.Ended] = time.Now(), true
 				line.clear()
