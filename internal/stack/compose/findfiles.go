@@ -17,6 +17,10 @@ var (
 	}
 )
 
+// ErrNoFile is the error of [FindFiles] outside a project.
+var ErrNoFile = errors.New("no Compose file given, and this directory has no compose.yaml or docker-compose.yml: " +
+	"use --compose-file FILE, or --compose-file - for standard input")
+
 // FindFiles returns the files that Docker Compose would read in opts.Dir: those of the variable COMPOSE_FILE, or else
 // one with a usual name and its override. Their names are relative to that directory. It looks in no other.
 func FindFiles(opts Options) ([]string, error) {
@@ -33,8 +37,7 @@ func FindFiles(opts Options) ([]string, error) {
 	}
 	i := slices.IndexFunc(usualFiles, exists)
 	if i < 0 {
-		return nil, errors.New("no Compose file given, and this directory has no compose.yaml or docker-compose.yml: " +
-			"use --compose-file FILE, or --compose-file - for standard input")
+		return nil, ErrNoFile
 	}
 	if j := slices.IndexFunc(usualOverrides, exists); j >= 0 {
 		return []string{usualFiles[i], usualOverrides[j]}, nil

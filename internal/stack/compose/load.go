@@ -131,6 +131,32 @@ func Load(opts Options) (*Stack, error) {
 	return s, nil
 }
 
+// StackName returns the name that [Load] gives the stack. Errors in the rest of the project do not matter.
+func StackName(opts Options) (string, error) {
+	s := newStack(opts)
+	if err := s.readVariables(); err != nil {
+		return "", err
+	}
+	for _, f := range opts.Files {
+		roots, err := s.parse(f)
+		if err != nil {
+			return "", err
+		}
+		for _, root := range roots {
+			s.documents = append(s.documents, &document{stack: s, name: f.Name, root: root, env: s.env})
+		}
+	}
+	s.chooseName()
+	for _, d := range s.documents { // a name that cannot be read must not fall back to that of another stack
+		n := get(d.root, "name")
+		_, err := d.interpolate(place{file: d.name, line: n.Line, path: "name", raw: n.Value})
+		if err := cmp.Or(s.checkDotEnv(), err); err != nil {
+			return "", err
+		}
+	}
+	return s.Name, nil
+}
+
 // merge lets compose-go read files.
 func (s *Stack) merge(files []model.ConfigFile, env map[string]string) (merged map[string]any, err error) {
 	defer panicAsError(&err)

@@ -136,10 +136,13 @@ func adaptStack(rc *recordingCLI, cmd *cobra.Command) {
 	cmd.AddCommand(deploy, history, rollback, stack.ConfigCommand(rc), stackLogs(rc))
 	for _, sub := range cmd.Commands() {
 		switch sub.Name() {
+		case "ps", "logs", "history":
+			stack.DefaultToProject(rc, sub)
 		case "services":
 			showHostAddresses(rc, sub)
 			showDomains(rc, sub)
 			listPausedUpdates(rc, sub)
+			stack.DefaultToProject(rc, sub) // last, because the others need the name
 		case "rm":
 			describeFailedRemovals(rc, sub)
 			reportKeptVolumes(rc, sub)

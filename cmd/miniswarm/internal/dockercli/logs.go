@@ -10,7 +10,6 @@ import (
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
-	"github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
@@ -79,9 +78,9 @@ func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 // stackLogs returns "stack logs".
 func stackLogs(dc command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "logs [OPTIONS] STACK [SERVICE...]",
+		Use:   "logs [OPTIONS] [STACK [SERVICE...]]",
 		Short: "Show the logs of a stack's services in chronological order",
-		Args:  cli.RequiresMinArgs(1),
+		Args:  cobra.ArbitraryArgs,
 		Example: "  miniswarm stack logs -f --tail 20 shop\n" +
 			"  miniswarm stack logs --since 10m shop web db",
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -63,8 +63,8 @@ func stackList(dc command.Cli) *cobra.Command {
 func stackTasks(dc command.Cli) *cobra.Command {
 	o := options.PS{Filter: opts.NewFilterOpt()}
 	cmd := &cobra.Command{
-		Use: "ps [OPTIONS] STACK", Short: "List the tasks in the stack",
-		Args: cobra.MatchAll(cli.ExactArgs(1), stack.ValidNames), ValidArgsFunction: completeWith(dc, stackNames),
+		Use: "ps [OPTIONS] [STACK]", Short: "List the tasks in the stack",
+		Args: cobra.MatchAll(cli.RequiresMaxArgs(1), stack.ValidNames), ValidArgsFunction: completeWith(dc, stackNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Namespace = args[0]
 			return stackswarm.RunPS(cmd.Context(), dc, o)
@@ -82,8 +82,8 @@ func stackTasks(dc command.Cli) *cobra.Command {
 func stackServices(dc command.Cli) *cobra.Command {
 	o := options.Services{Filter: opts.NewFilterOpt()}
 	cmd := &cobra.Command{
-		Use: "services [OPTIONS] STACK", Short: "List the services in the stack",
-		Args: cobra.MatchAll(cli.ExactArgs(1), stack.ValidNames), ValidArgsFunction: completeWith(dc, stackNames),
+		Use: "services [OPTIONS] [STACK]", Short: "List the services in the stack",
+		Args: cobra.MatchAll(cli.RequiresMaxArgs(1), stack.ValidNames), ValidArgsFunction: completeWith(dc, stackNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Namespace = args[0]
 			all, err := stackswarm.GetServices(cmd.Context(), dc, o)

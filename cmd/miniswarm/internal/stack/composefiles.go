@@ -1,6 +1,8 @@
 package stack
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -67,7 +69,7 @@ func loadStack(dc command.Cli, cmd *cobra.Command, opts compose.Options) (*compo
 	if err != nil {
 		return nil, err
 	}
-	opts.Name, opts.Environment = f.Arg(0), make(map[string]string)
+	opts.Name, opts.Environment = f.Arg(0), environment()
 	if f.Changed("profile") {
 		if opts.Profiles, err = f.GetStringSlice("profile"); err != nil {
 			return nil, err
@@ -75,11 +77,6 @@ func loadStack(dc command.Cli, cmd *cobra.Command, opts compose.Options) (*compo
 	}
 	if opts.EnvFiles, err = f.GetStringSlice("env-file"); err != nil {
 		return nil, err
-	}
-	for _, pair := range os.Environ() {
-		if name, value, ok := strings.Cut(pair, "="); ok && name != "" {
-			opts.Environment[name] = value
-		}
 	}
 	if opts.NameAfterDir = !f.Changed("compose-file"); opts.NameAfterDir {
 		if names, err = compose.FindFiles(opts); err != nil {
@@ -89,6 +86,56 @@ func loadStack(dc command.Cli, cmd *cobra.Command, opts compose.Options) (*compo
 			fmt.Fprintln(dc.Err(), "Reading", strings.Join(names, " and "))
 		}
 	}
+	if err := readFiles(dc, names, &opts); err != nil {
+		return nil, err
+	}
+	return compose.Load(opts)
+}
+
+// DefaultToProject gives a command without arguments the stack that "stack deploy" would deploy.
+func DefaultToProject(dc command.Cli, cmd *cobra.Command) {
+	cmd.Long = cmd.Short + ".\nSTACK defaults to the Compose project in the current directory."
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) > 0 {
+			return run(cmd, args)
+		}
+		name, err := projectName(dc)
+		if err != nil {
+			return advice.Add(fmt.Errorf("no stack name given: %w", err),
+				"Run '%s STACK' with a name from 'miniswarm stack ls'.", cmd.CommandPath())
+		}
+		return run(cmd, []string{name})
+	}
+}
+
+func projectName(dc command.Cli) (string, error) {
+	opts := compose.Options{Environment: environment(), NameAfterDir: true}
+	names, err := compose.FindFiles(opts)
+	if errors.Is(err, compose.ErrNoFile) {
+		return "", errors.New("this directory has no compose.yaml or docker-compose.yml")
+	} else if err != nil {
+		return "", err
+	}
+	if err := readFiles(dc, names, &opts); err != nil {
+		return "", err
+	}
+	name, err := compose.StackName(opts)
+	return name, cmp.Or(err, ValidNames(nil, []string{name}))
+}
+
+func environment() map[string]string {
+	env := make(map[string]string)
+	for _, pair := range os.Environ() {
+		if name, value, ok := strings.Cut(pair, "="); ok && name != "" {
+			env[name] = value
+		}
+	}
+	return env
+}
+
+// readFiles sets the files and the directory of opts.
+func readFiles(dc command.Cli, names []string, opts *compose.Options) (err error) {
 	for _, name := range names {
 		file := compose.File{Name: name}
 		if name == stdinFile {
@@ -98,17 +145,15 @@ func loadStack(dc command.Cli, cmd *cobra.Command, opts compose.Options) (*compo
 			file.Text, err = inputfile.ReadFile(name)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("cannot read the Compose file: %w", err)
+			return fmt.Errorf("cannot read the Compose file: %w", err)
 		}
 		opts.Files = append(opts.Files, file)
 	}
 	if len(names) > 0 && names[0] != stdinFile {
 		opts.Dir = filepath.Dir(names[0])
 	}
-	if opts.Dir, err = filepath.Abs(opts.Dir); err != nil {
-		return nil, err
-	}
-	return compose.Load(opts)
+	opts.Dir, err = filepath.Abs(opts.Dir)
+	return err
 }
 
 // printNotes prints the notes about keys that are ignored or read in another way.

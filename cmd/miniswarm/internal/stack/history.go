@@ -38,8 +38,8 @@ func HistoryCommand(dc CLI) *cobra.Command {
 	var format string
 	var noTrunc bool
 	cmd := &cobra.Command{
-		Use: "history [OPTIONS] STACK", Short: "List the last ten deployments of a stack",
-		Args: cobra.MatchAll(cli.ExactArgs(1), ValidNames),
+		Use: "history [OPTIONS] [STACK]", Short: "List the last ten deployments of a stack",
+		Args: cobra.MatchAll(cli.RequiresMaxArgs(1), ValidNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			stack, err := daemonclient.Read[api.Stack](cmd.Context(), dc.Client(), api.StackHistory, nil, args[0])
 			if err != nil {
