@@ -156,6 +156,10 @@ func (c *converter) mount(v model.ServiceVolumeConfig) mount.Mount {
 		p.path = strings.TrimSuffix(p.path, ".target") // the target only finds the item
 		return p
 	}
+	if m.Type == mount.TypeImage {
+		c.stack.noteOnce(at(), "mounts of type image are not supported, so the stack cannot be deployed; "+
+			"add the files to the service's image with COPY --from, or use a volume")
+	}
 	switch {
 	case v.Bind != nil && m.Type != mount.TypeBind, v.Volume != nil && m.Type != mount.TypeVolume,
 		v.Tmpfs != nil && m.Type != mount.TypeTmpfs, v.Image != nil && m.Type != mount.TypeImage:

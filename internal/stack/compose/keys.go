@@ -47,6 +47,7 @@ const (
 	quotaAsCPUs        = "the quota divided by the period is the CPU limit"
 	onlyDevelopment    = "only for development on one machine"
 	noModels           = "models are not supported"
+	noProviders        = "providers are not supported; run the resource from an image, or create it outside the stack"
 	automaticAddresses = "the cluster assigns addresses"
 	ownMACAddress      = "each task gets its own MAC address"
 	noPullTimes        = "the cluster does not record when a tag was last resolved"
@@ -81,7 +82,7 @@ var Keys = []Key{
 	newKey("services.*.networks", Honoured, "with `aliases` and `driver_opts`"),
 	newKey("services.*.ports", Honoured, "short and long form; every port of a `published` range is opened; "+
 		"a port with a [host address](../networking.md#bind-a-port-to-localhost-or-one-ip) is open only there"),
-	newKey("services.*.volumes", Honoured, "short and long form"),
+	newKey("services.*.volumes", Honoured, "short and long form; a deployment refuses `type: image` and `type: cluster`"),
 	newKey("services.*.secrets", Honoured, "`mode` may be a string of octal digits"),
 	newKey("services.*.configs", Honoured, "`mode` may be a string of octal digits"),
 	newKey("services.*.stop_grace_period", Honoured, ""),
@@ -151,9 +152,10 @@ var Keys = []Key{
 	newKey("services.*.attach", Ignored, onlyDevelopment),
 	newKey("services.*.develop", Ignored, onlyDevelopment),
 	newKey("services.*.models", Ignored, noModels),
-	newKey("services.*.provider", Ignored, notForServices),
+	newKey("services.*.provider", Ignored, noProviders),
 	newKey("services.*.post_start", Ignored, notForServices),
-	newKey("services.*.pre_start", Ignored, notForServices),
+	newKey("services.*.pre_start", Ignored, "the service starts WITHOUT these steps; make each step a service, "+
+		"and list it in depends_on with condition: service_completed_successfully"),
 	newKey("services.*.pre_stop", Ignored, notForServices+"; use stop_signal and stop_grace_period"),
 	newKey("services.*.use_api_socket", Ignored, "to use Docker's API in a container, mount its socket"),
 	newKey("services.*.volumes_from", Refused, "declare the volume under the top-level volumes "+

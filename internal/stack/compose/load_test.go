@@ -108,6 +108,7 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 		{"env_file: name.env", `name.env:1: unexpected character "$" in the name`},
 		{"env_file: [none.env]", "f:4: services.web.env_file.0: cannot read variables: open none.env"},
 		{"extends: {file: base.yml, service: base}", "base.yml:3: services.base.mem_limit: invalid size"},
+		{"\n  db: {provider: {type: cloud}}", "f:5: services.db.provider: providers are not supported"},
 		{"extends: nobody", "f:4: services.web.extends: there is no service nobody in f"},
 		{"\ninclude: [loop.yml]", "loop.yml:1: include.0: the files include each other"},
 		{"secrets: [a]\nsecrets: {a: {environment: A}}",
@@ -283,6 +284,35 @@ func BenchmarkLoad(b *testing.B) {
 					}
 				}
 			})
+		}
+	}
+}
+
+func TestMarkdownFence(t *testing.T) {
+	const inScalar = web + "    command: |\n      ```sh\n      ls\n      ```\n"
+	mustLoad(t, fileWith(inScalar))
+	for text, want := range map[string]string{
+		"```yaml\n" + web + "```\n":        "f:1: this is a Markdown",
+		"~~~yaml\r\n" + web + "~~~":        "f:1: this is a Markdown",
+		"  ```\n  services: {}\n  ```":     "f:1: this is a Markdown",
+		"Try this.\n\n```\n" + web + "```": "f:3: this is a Markdown",
+		inScalar + "```":                   "f:8: this is a Markdown",
+		inScalar + "    user: @a\n":        "f:8: found character",
+	} {
+		if _, err := Load(fileWith(text)); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q:\n got %v\nwant %s", text, err, want)
+		}
+	}
+}
+
+func TestUnsupportedFeaturesHaveAdvice(t *testing.T) {
+	for key, want := range map[string]string{
+		"pre_start: [{command: migrate}]":                 "service_completed_successfully",
+		"provider: {type: cloud}":                         "providers are not supported",
+		"volumes: [{type: image, source: b, target: /b}]": "COPY --from",
+	} {
+		if notes := mustLoad(t, fileWith(web+"    "+key)).Notes; len(notes) != 1 || !strings.Contains(notes[0].Text, want) {
+			t.Errorf("%s: the notes are %v, want one with %q", key, notes, want)
 		}
 	}
 }

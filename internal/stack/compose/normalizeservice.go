@@ -139,6 +139,8 @@ func (c *service) check() {
 	}
 	switch _, err := reference.ParseAnyReference(c.Image); {
 	case c.Image == "" && c.raw["build"] != nil:
+	case c.Image == "" && c.raw["provider"] != nil:
+		c.fail(c.at("provider"), noProviders)
 	case c.Image == "":
 		c.fail(c.at("image"), "no image specified: add the key image")
 	case err != nil:

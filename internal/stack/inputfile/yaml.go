@@ -103,6 +103,9 @@ func syntaxError(text string, err error) error {
 			break
 		}
 	}
+	if line := fenceLine(lines, e.Line); line > 0 {
+		return &Error{Line: line, Text: "this is a Markdown code fence, not YAML: remove the fences and the text around"}
+	}
 	switch near := strings.Join(lines[max(e.Line-2, 0):min(e.Line, len(lines))], ""); {
 	case strings.Contains(near, "\u00a0"):
 		e.Text += ": replace the no-break space (U+00A0) in or above this line with a normal space"
@@ -110,4 +113,18 @@ func syntaxError(text string, err error) error {
 		e.Text += ": indent with spaces, not with tabs"
 	}
 	return e
+}
+
+// fenceLine returns the line of a Markdown fence that explains an error, or 0. The parser may take an opening fence for
+// text, and fail later. An indented fence may belong to a block scalar, so it counts only in the error's line.
+func fenceLine(lines []string, errorLine int) int {
+	for i, line := range lines {
+		if i+1 == errorLine {
+			line = strings.TrimSpace(line)
+		}
+		if strings.HasPrefix(line, "```") || strings.HasPrefix(line, "~~~") {
+			return i + 1
+		}
+	}
+	return 0
 }
