@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
@@ -57,6 +58,7 @@ type Controller struct {
 
 	mu      sync.Mutex
 	status  swarm.ContainerStatus // guarded by mu
+	started time.Time             // of the container; guarded by mu
 	ports   swarm.PortStatus      // guarded by mu
 	ipv6    protocol.IPv6         // guarded by mu
 	exposed protocol.ExposedPorts // guarded by mu

@@ -67,6 +67,7 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.status = swarm.ContainerStatus{ContainerID: have.ID, PID: have.State.Pid, ExitCode: have.State.ExitCode}
+	c.started = healthcheck.StartedAt(have)
 	c.exposed, c.hasExited = exposedPorts(have), have.State.Status == container.StateExited
 	have.State.Health = c.early.Observe(have)
 	have.State.Health = c.withoutHeldChecks(have)

@@ -25,6 +25,7 @@ func (c *Controller) Warnings() (warnings []string) {
 			"'miniswarm service update --force %s' pulls again",
 			c.task.Spec.ContainerSpec.Image, pullErr, c.task.ServiceAnnotations.Name))
 	}
+	warnings = append(warnings, c.editedFileWarnings()...)
 	ports := meshPorts(c.task)
 	if c.rt.Listeners == nil || pid == 0 {
 		return warnings

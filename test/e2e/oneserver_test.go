@@ -58,6 +58,15 @@ volumes: {rows: {}}`, c.witness))
 	run("vm1", `echo order 1 >data/orders; echo state 1 >state.json; echo app 1 >app.conf; echo proxy 1 >proxy.conf
 		`+deploy, "./data is volume shop_etc-shop-data-", "which is in backups")
 	run("vm1", "echo row 1 >$(docker volume inspect -f '{{.Mountpoint}}' shop_rows)/row")
+
+	t.Log("An edited file is named until it is loaded.")
+	const restart = "miniswarm service restart"
+	expectNone(t, run("vm1", "echo state 1 >state.json; "+deploy), restart)
+	run("vm1", "sed -i s/1/one/ proxy.conf; "+deploy, "/etc/shop/proxy.conf was edited", restart+" shop_proxy")
+	run("vm1", deploy, "/etc/shop/proxy.conf was edited")
+	expectNone(t, run("vm1", restart+" -q shop_proxy; "+deploy), restart)
+	files["proxy /proxy.conf"] = "proxy one"
+	run("vm1", "miniswarm stack ps; miniswarm stack logs; miniswarm stack history", "shop_web.1", "succeeded")
 	before := expectOn("vm1")
 
 	t.Log("A second server takes over.")
