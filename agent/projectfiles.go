@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
@@ -69,6 +70,30 @@ func revertEdits(w *worker, ended *cluster.Task, st swarm.TaskStatus) {
 			docker.BringEdits(w.ctx, w.runtime, left[0])
 		}
 	})
+}
+
+// settledMounts returns a task's mounts, without the volumes that another service's rollout has yet to update. If that
+// fails, the warning comes with that service.
+func settledMounts(w *worker, of *cluster.Task) []mount.Mount {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	mounts := slices.Clone(of.Spec.ContainerSpec.Mounts)
+	for _, r := range w.tasks {
+		t, st := r.current()
+		isActive := t.Wanted() && !cluster.Terminal(st.State)
+		if !isActive || t.ServiceID == of.ServiceID || t.Spec.ContainerSpec == nil {
+			continue
+		}
+		for _, theirs := range t.Spec.ContainerSpec.Mounts {
+			theirSeed, _ := cluster.Seed(theirs)
+			mounts = slices.DeleteFunc(mounts, func(m mount.Mount) bool {
+				seed, _ := cluster.Seed(m)
+				isPending := theirSeed != seed || st.State != swarm.TaskStateRunning
+				return theirSeed != "" && m.Source == theirs.Source && isPending
+			})
+		}
+	}
+	return mounts
 }
 
 // startedTasks returns a service's starting and running tasks on this node, except those that were told to stop.

@@ -54,7 +54,7 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if tasks := startedTasks(a.worker, r.PathValue("id")); len(tasks) > 0 && r.URL.Query().Get("only") == "" {
-		name, mounts := tasks[0].ServiceAnnotations.Name, tasks[0].Spec.ContainerSpec.Mounts
+		name, mounts := tasks[0].ServiceAnnotations.Name, settledMounts(a.worker, tasks[0])
 		warnings = append(warnings, a.project.Warnings(r.Context(), name, mounts)...)
 		for _, t := range tasks {
 			if a.worker.replicas != nil {

@@ -42,6 +42,11 @@ func DetectionNote(member *cluster.Service) string {
 	return Detected
 }
 
+// HowToUnshare is the remedy for members that shared data keeps on one node. Without --send-files, a directory that
+// their node has would stay a bind mount, and move with all of them.
+const HowToUnshare = "add :ro to every mount of a shared project directory and deploy with --send-files, " +
+	"or stop sharing the volume or directory; then move deployed members with 'miniswarm volume move VOLUME NODE'"
+
 // declaredStores groups services by their labels. A name counts only within a stack, so that a deploy key cannot join,
 // and thereby block, the store of another stack.
 func declaredStores(services []*cluster.Service) (stores [][]candidate) {

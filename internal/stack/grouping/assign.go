@@ -214,6 +214,23 @@ func (a *assigner) form(c candidate) {
 	for _, m := range c.members {
 		a.join(m, g, node)
 	}
+	a.warnOfStores(c)
+}
+
+// warnOfStores names the members of each replicated store that a group keeps from running on different nodes.
+func (a *assigner) warnOfStores(c candidate) {
+	for _, m := range c.members {
+		var together []string
+		for _, other := range c.members {
+			if slices.Contains(a.stores[m.ID], other.ID) {
+				together = append(together, other.name())
+			}
+		}
+		if isFirst := len(together) > 1 && together[0] == m.name(); isFirst && len(c.eligible()) > 1 {
+			a.warn(m, "warning: the replicated store's members %s are forced onto ONE node (%s), and fail together; "+
+				"to separate them, %s", list(together), c.reason, members.HowToUnshare)
+		}
+	}
 }
 
 // join makes a service a member of a group on a node, unless it would leave data in replica volumes behind.

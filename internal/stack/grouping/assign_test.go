@@ -3,6 +3,7 @@ package grouping
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -46,7 +47,9 @@ func TestFirstDeployment(t *testing.T) {
 		{"db1 volume=a | db2 volume=b | db3 volume=c miniswarm.store=off | p socket",
 			"db1+db2+db3+p", "db1:1 db2:1 db3:1 p:1", ""},
 		{"db1 dir=/a | db2 dir=/b | db3 dir=/c", "db1 db2 db3", "db1:1 db2:2 db3:3", ""},
-		{"db1 volume=a volume=v | db2 volume=b volume=v | db3 volume=c volume=v", "db1+db2+db3", "db1:1 db2:1 db3:1", ""},
+		{"db1 volume=a volume=v | db2 volume=b volume=v | db3 volume=c volume=v", "db1+db2+db3", "db1:1 db2:1 db3:1",
+			"db1, db2, db3 are forced onto ONE node (shared volume v)"},
+		{"a miniswarm.store=db volume=v | b miniswarm.store=db | c volume=v", "a+c", "a:1 b:2 c:1", ""},
 
 		{"a dir=/srv | b dir=/srv/in replicas=2 | c dir=/srv2", "a+b c", "a:1 b:11 c:2", ""},
 		{"a dir=/srv replicas=3", "", "a:123", ""},
@@ -62,7 +65,8 @@ func TestFirstDeployment(t *testing.T) {
 				}
 				w.deploy(c.stack)
 			}
-			if splits := Splits(w.Snapshot()); (len(splits) > 0) != (c.warning != "") {
+			isSplit := c.warning != "" && !strings.Contains(c.warning, "ONE node")
+			if splits := Splits(w.Snapshot()); (len(splits) > 0) != isSplit {
 				t.Errorf("splits: %v", splits)
 			}
 		})

@@ -69,17 +69,32 @@ func (p *preflight) membersByNode(users []user) map[string]int {
 	return counts
 }
 
-// noteMembers names the users that move one at a time.
+// noteMembers says whether the members among the users move one at a time.
 func (p *preflight) noteMembers(users []user) {
 	stores := storesOf(p.snap, users)
-	for _, u := range users {
-		var names []string
-		for _, id := range stores[u.service.ID] {
+	peersAmong := func(users []user, of user) (names []string) {
+		for _, id := range stores[of.service.ID] {
 			if slices.ContainsFunc(users, func(u user) bool { return u.service.ID == id && u.active }) {
 				names = append(names, p.snap.Service(id).Spec.Name)
 			}
 		}
-		if len(names) > 1 && names[0] == u.service.Spec.Name {
+		return names
+	}
+	for _, u := range users {
+		names := peersAmong(users, u)
+		if len(names) < 2 || names[0] != u.service.Spec.Name {
+			continue
+		}
+		takeTurns := true
+		for _, t := range p.response.Plans {
+			stopped := slices.DeleteFunc(slices.Clone(users), func(u user) bool { return !overlap(t.Volumes, u.volumes) })
+			if together := peersAmong(stopped, u); len(together) > 1 {
+				takeTurns = false
+				p.notef("Warning: these members of a replicated store stop TOGETHER, because they share data: %s.",
+					strings.Join(together, ", "))
+			}
+		}
+		if takeTurns {
 			p.notef("These members of a replicated store move one at a time: %s%s.", strings.Join(names, ", "),
 				members.DetectionNote(u.service))
 		}

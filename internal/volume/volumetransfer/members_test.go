@@ -85,3 +85,21 @@ func TestMembersMoveOnlyIfOneStaysUp(t *testing.T) {
 		}
 	})
 }
+
+func TestMembersThatShareDataStopTogether(t *testing.T) {
+	inWorld(t, []string{"data"}, func(w *world) {
+		w.do(func() { w.machines["b"].volumes["config"] = 0 })
+		time.Sleep(time.Second)
+		for _, name := range []string{"m1", "m2"} {
+			w.create(name, []string{"config"}, func(s *cluster.Service) {
+				s.Spec.Labels = map[string]string{cluster.LabelStore: "pair"}
+			})
+			w.expectOn(name, "b")
+		}
+		response, err := w.leader().MoveAll(w.t.Context(), "b", true)
+		notes := strings.Join(response.Notes, "")
+		if err != nil || !strings.Contains(notes, "share data: m1, m2") || strings.Contains(notes, "one at a time") {
+			w.t.Fatal(notes, err)
+		}
+	})
+}

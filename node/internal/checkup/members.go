@@ -61,7 +61,7 @@ func ReplicatedStores(snap *cluster.Snapshot) (found []doctor.Finding) {
 // to.
 func howToSeparate(
 	snap *cluster.Snapshot, together []*cluster.Service, nodes []*cluster.Node, byNode map[string][]*cluster.Service,
-) string {
+) (advice string) {
 	for _, s := range together {
 		var constraints []scheduler.Constraint
 		if p := s.Spec.TaskTemplate.Placement; p != nil {
@@ -72,12 +72,27 @@ func howToSeparate(
 			if len(byNode[n.ID])+1 >= len(together) || slices.ContainsFunc(constraints, excludes) {
 				continue
 			}
-			if volumes := volumeplace.Names(volumeplace.Sample(s, 1), nil); len(volumes) > 0 {
+			if slices.ContainsFunc(together, func(other *cluster.Service) bool { return other != s && moveTogether(s, other) }) {
+				advice = "Shared data keeps them together: " + members.HowToUnshare + "."
+				break // another member may be free to move
+			}
+			if volumes := volumesOf(s); len(volumes) > 0 {
 				return fmt.Sprintf("Move a member: 'miniswarm volume move %s %s'.", volumes[0], problems.Reference(snap, n))
 			}
 			return fmt.Sprintf("Make the data of %s available on %s, and add a constraint for that node.",
 				s.Spec.Name, nodename.Of(n))
 		}
 	}
-	return ""
+	return advice
 }
+
+// moveTogether reports whether two services have a placement group or a volume in common.
+func moveTogether(a, b *cluster.Service) bool {
+	group, isGrouped := volumeplace.GroupOf(&a.Spec)
+	if other, _ := volumeplace.GroupOf(&b.Spec); isGrouped && group.GroupID == other.GroupID {
+		return true
+	}
+	return slices.ContainsFunc(volumesOf(a), func(name string) bool { return slices.Contains(volumesOf(b), name) })
+}
+
+func volumesOf(s *cluster.Service) []string { return volumeplace.Names(volumeplace.Sample(s, 1), nil) }
