@@ -101,7 +101,11 @@ type ServiceWarning struct {
 }
 
 // Summary is an explanation or a plan in words. The full responses have this field too.
-type Summary struct{ Text string }
+type Summary struct {
+	Text string
+	// Table is set in the plan of a stack's deployment.
+	Table []ServiceRow `json:",omitempty"`
+}
 
 // FilterResults is the part of a task's explanation that says which nodes fit. It leaves out the names of the filters,
 // so that it can be read from a newer daemon that has more of them.

@@ -38,6 +38,8 @@ type ReleaseOutcome struct {
 	Unchecked bool `json:",omitempty"`
 	// Warnings are about domains that are broken without failing the release. Notes say what was not checked.
 	Warnings, Notes []string `json:",omitempty"`
+	// Table describes the stack's services once the release has succeeded.
+	Table []ServiceRow `json:",omitempty"`
 }
 
 // OpenDomain is a domain that is still being probed, with the HTTP status that it must match.

@@ -12,6 +12,7 @@
 //	releases/record.go, deploylock.go       record its specs in raft, and refuse the writes of an overtaken one
 //	deploy/plan.go                          computes the refusals, notes and changes from the facts
 //	deploy/apply.go                         creates and updates the stack's objects through the Engine API
+//	servicetable                            describes the result on the leader, for deploy/table.go to print
 //	agent/docker/projectmounts.go           asks for a task's mounts before its container is created
 //	projectmounts/store.go, volumes.go      unpack the archives on the node, and fill new volumes with them
 //	projectmounts/edits.go                  brings a directory's later edits to its volume

@@ -18,6 +18,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/stack/servicetable"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/demotion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
@@ -109,8 +111,25 @@ func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req d
 		if err := s.verifyPlannedPulls(images, req, *pulls); err != nil {
 			return err
 		}
-		return respondWithDryRun(w, r, sim.Run)
+		return respondWithDryRun(w, r, func(goOn func() bool) dryrun.Response {
+			plan := sim.Run(goOn)
+			stack := plannedStack(sim.World.Snapshot(), plan)
+			if req.Release == nil || stack == "" {
+				return plan
+			}
+			return dryrun.WithTable(plan, servicetable.Preview(sim.World, snap, stack, req.Release.Once))
+		})
 	})
+}
+
+// plannedStack returns the stack that a dry run has written to. Unlike a name in the request, that has been authorized.
+func plannedStack(simulated *cluster.Snapshot, plan dryrun.Response) string {
+	for _, p := range plan.Services {
+		if svc := simulated.Service(p.ID); svc != nil {
+			return svc.Spec.Labels[stacklabel.Key]
+		}
+	}
+	return ""
 }
 
 // newDryRun copies the state for a change that adds at most newTasks tasks.

@@ -555,3 +555,13 @@ func TestAdviceKeepsTheRightsOfTheGrant(t *testing.T) {
 	contains(t, key.do("POST", "/services/create", shopSpec(t, "shop_web", inPort(`"PublishedPort": 8081`))).message(),
 		"'miniswarm access create ci "+has+",8081/tcp"+limits+" --replace'")
 }
+
+func TestADryRunsTableHasOnlyTheKeysStack(t *testing.T) {
+	_, key := withNeighbours(t)
+	plan := planOf(dryrun.Service{Spec: shopSpec(t, "shop_new", inContainer(`"Hostname": "db"`))})
+	plan.Release = &api.BeginRequest{Services: []string{"prod_web"}}
+	table := fmt.Sprint(must[dryrun.Response](key, http.StatusOK, "POST", api.Plan.Path(), plan).Table)
+	if !strings.Contains(table, "shop_new") || strings.Contains(table, "prod") {
+		t.Errorf("the table is %s", table)
+	}
+}

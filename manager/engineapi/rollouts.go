@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/siteprobe"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
+	"github.com/miniswarm/miniswarm/internal/stack/servicetable"
 )
 
 // The CLI uses these endpoints while waiting for a deployment. They also probe domains for the domain check, which
@@ -56,11 +57,11 @@ func (s *Server) releaseOutcome(c Manager, w http.ResponseWriter, r *http.Reques
 		return err
 	}
 	stack := releases.Of(snap, r.PathValue("id"), time.Now())
-	if stored, decided := stack.StoredOutcome(r.PathValue("release")); decided {
-		return reply(w, http.StatusOK, stored)
+	result, decided := stack.StoredOutcome(r.PathValue("release"))
+	if !decided {
+		s.siteProbes.Advance(r.Context(), c.Dial, snap, stack.NewestID(), stack.WithProbes)
+		result = stack.Outcome(r.URL.Query().Get("patient") == "true")
 	}
-	s.siteProbes.Advance(r.Context(), c.Dial, snap, stack.NewestID(), stack.WithProbes)
-	result := stack.Outcome(r.URL.Query().Get("patient") == "true")
 	ctx, cancel := context.WithTimeout(r.Context(), siteprobe.QuickLimit)
 	defer cancel()
 	domains, before := stack.Domains()
@@ -70,6 +71,9 @@ func (s *Server) releaseOutcome(c Manager, w http.ResponseWriter, r *http.Reques
 		if result.State == cluster.ReleaseSucceeded && j >= 0 && before[i].Expected == 0 {
 			result.Failing[j].ExpectsTLS = siteprobe.ExpectsTLS(ctx, c.Dial, snap, d)
 		}
+	}
+	if result.State == cluster.ReleaseSucceeded {
+		result.Table = servicetable.Of(snap, r.PathValue("id"))
 	}
 	return reply(w, http.StatusOK, result)
 }

@@ -37,7 +37,8 @@ func (d *deployBenchmark) measureStack(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if strings.Count(unchanged.output, "is unchanged") != services {
+			areCounted := strings.Contains(unchanged.output, fmt.Sprint(services, " services are unchanged"))
+			if !areCounted && strings.Count(unchanged.output, "is unchanged") != services {
 				return fmt.Errorf("the second deployment has changed services:\n%s", unchanged.output)
 			}
 			if services == 1 {

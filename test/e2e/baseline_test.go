@@ -53,9 +53,9 @@ func TestReleasesAreComparedWithTheLastGoodOne(t *testing.T) {
 		restartLeader(t) // no replica is left to observe
 		c.failure(t, deploy(t, "back", backend("2h", "4s")), "nothing listens on port 800")
 
-		c.miniswarm(t, "vm1", deploy(t, "back", backend("2h", "off"))...)
-		out := c.miniswarm(t, "vm1", deploy(t, "back", backend("3h", "4s"))...)
-		if !strings.Contains(out, "Checked only for crashes (no health check): back_app") {
+		out := c.miniswarm(t, "vm1", deploy(t, "back", backend("2h", "off"))...)
+		out += c.miniswarm(t, "vm1", deploy(t, "back", backend("3h", "4s"))...)
+		if !strings.Contains(out, "crashes only") || strings.Contains(out, "open port") {
 			t.Errorf("the output does not say what was checked:\n%s", out)
 		}
 	})

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -42,7 +43,7 @@ func TestRedeploymentOutput(t *testing.T) {
 		t.Log(out)
 		return out
 	}
-	notes := []string{"keeps its own writes", "are interpreted", "restart: ignored", "8443/tcp"}
+	notes := []string{"a copy of your files", "are interpreted", "restart: ignored", "8443/tcp"}
 	first := deploy("1")
 	for _, note := range notes {
 		if n := strings.Count(first, note); n != 1 {
@@ -67,4 +68,39 @@ func TestRedeploymentOutput(t *testing.T) {
 	c.untilPrinted(t, "volume ls", `shop_db\.1_state-.* current`)
 	expectNone(t, c.printed(t, "service", "scale", "-d", "shop_db=0"), "removed replicas") // a single one keeps its data
 	expectNone(t, c.typed(t, "volume ls"), "outdated")
+}
+
+// The table has what only the nodes know of an image, and a dry run admits that it does not.
+func TestDeploymentTable(t *testing.T) {
+	c := ownCluster(t, "table", lab.Options{Nodes: 1})
+	c.managers, c.workers = []string{"vm1"}, nil
+	c.typed(t, "init --dispatcher-heartbeat 20s") // see allowSilence
+	c.waitAllReady(t)
+	dir := filepath.Dir(writeFile(t, "Dockerfile", "FROM "+c.witness+":1\nVOLUME /data\n"))
+	image, err := c.BuildImage(t.Context(), "vm1", dir, "table:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	deploy := func(version int, flags ...string) string {
+		file := writeFile(t, "compose.yml", fmt.Sprintf(`services:
+  db: {image: %s, restart: always}
+  setup: {image: &app %s:1, command: [work, 1ms]}
+  web: {image: *app, ports: ["8080:8000"], environment: [V=%d], volumes: ["files:/files"]}
+  worker: {image: *app, restart: always, volumes: ["files:/files"]}
+volumes: {files: {}}`, image, c.witness, version))
+		out := c.printed(t, append([]string{"stack", "deploy", "-c", file, "s"}, flags...)...)
+		t.Log(out)
+		expectNone(t, out, "no action", "Keeping", "Checked only")
+		return out
+	}
+	const data, unknown = "/data: anonymous volume, stays on vm1, in backups", ": a dry run cannot see"
+	const group = "web, worker: kept on one node (shared volume s_files)"
+	expectParts(t, deploy(1, "--dry-run"), "db, setup, web, worker"+unknown, group)
+	expectParts(t, deploy(1), data, group, "db: will wait for a failed node", "setup: exited with code 0",
+		"setup    vm1    exit code", "web      vm1    open port only")
+	expectNone(t, deploy(1), "SERVICE", "deploy.labels")
+	expectParts(t, deploy(2, "--dry-run"), data, "\nweb"+unknown)
+	if out := deploy(2); strings.Count(out, "\n") != 4 || !strings.Contains(out, "3 services are unchanged") {
+		t.Errorf("the release of one service prints:\n%s", out)
+	}
 }

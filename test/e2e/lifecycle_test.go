@@ -53,7 +53,7 @@ func djangoWithoutNamedVolumes(t *testing.T) {
 	} {
 		w.change(t, edit{file: "compose.yml", old: text})
 	}
-	w.app.anonymous = []string{"db", "redis"}
+	w.app.anonymous, w.variant = []string{"db", "redis"}, "-anonymous"
 	w.live(t, map[string]stepCells{})
 }
 
@@ -95,6 +95,7 @@ type lifecycle struct {
 	*testCluster
 	app       application
 	name, dir string     // of the stack, and of the owner's copy
+	variant   string     // ends the name of the golden file
 	whole     *testing.T // outlasts the steps
 	access    *appAccess
 	alerts    *receiver
@@ -420,8 +421,12 @@ func (w *lifecycle) startCluster(t *testing.T) {
 // open deploys the application for the first time, and starts its client. Success has been reported by then, so the
 // first attempt must work, unless an earlier release has reported it.
 func (w *lifecycle) open(t *testing.T, earlierRelease bool) {
-	if _, err := w.try(t, "stack", "deploy"); err != nil {
+	out, err := w.try(t, "stack", "deploy")
+	if err != nil {
 		t.Fatalf("the first deployment: %v", err)
+	}
+	if !earlierRelease {
+		w.expectOutput(t, "first deployment", out)
 	}
 	root, _ := w.command(t.Context(), "domain", "ca") // a cluster without domains has none
 	w.access.roots = x509.NewCertPool()

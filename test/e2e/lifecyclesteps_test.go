@@ -104,19 +104,20 @@ func (w *lifecycle) firstDeployment(t *testing.T) {
 		w.must(t, "stack", "rm", "--wait", w.name)
 		eventually(t, "the volumes are gone", stepTimeout, func() error { return w.removeVolumes(t.Context()) })
 	}
+	w.expectOutput(t, "dry run", w.must(t, "stack", "deploy", "--dry-run"))
 	w.open(t, false)
 }
 
 func (w *lifecycle) sameAgain(t *testing.T) {
 	before := w.containers(t)
-	w.must(t, "stack", "deploy")
+	w.expectOutput(t, "unchanged", w.must(t, "stack", "deploy"))
 	expectSameContainers(t, before, w.containers(t))
 }
 
 func (w *lifecycle) goodRelease(t *testing.T) {
 	before := w.containers(t)
 	w.change(t, w.app.good)
-	w.must(t, "stack", "deploy")
+	w.expectReleaseOutput(t, w.must(t, "stack", "deploy"))
 	w.expectServing(t)
 	if slices.Equal(before, w.containers(t)) {
 		t.Error("the release has replaced no container")

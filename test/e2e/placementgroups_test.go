@@ -49,8 +49,9 @@ func TestGroupsStayTogether(t *testing.T) {
   proxy: {<<: *app, volumes: ["/var/run/docker.sock:/var/run/docker.sock"]}`
 	file := c.groupFile(t, fmt.Sprintf(services, ""))
 	const group = "placement group one_proxy (one_proxy mounts the Docker socket)"
-	expectParts(t, c.typed(t, "stack deploy one --dry-run -c", file), group)
-	expectParts(t, c.typed(t, "stack deploy one -c", file), group)
+	const note = "db, proxy, saver, site: kept on one node (one_proxy mounts the Docker socket)"
+	expectParts(t, c.typed(t, "stack deploy one --dry-run -c", file), note)
+	expectParts(t, c.typed(t, "stack deploy one -c", file), note)
 	expectParts(t, c.typed(t, "service explain one_site"), group)
 	c.typed(t, "service cp", writeFile(t, "photo", "an upload"), "one_site.1:/uploads/")
 	c.typed(t, "service scale one_saver=3")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 )
 
@@ -13,6 +14,15 @@ const (
 	nothingChanged = "Dry run: nothing was changed.\n"
 	notSettled     = "\nThe change takes more steps than a dry run simulates; the rest is not shown.\n"
 )
+
+// WithTable adds the table of a deployment, whose notes replace the lines about placement groups.
+func WithTable(a Response, table []api.ServiceRow) Response {
+	if len(table) > 0 {
+		a.Table, a.PlacementGroups = table, nil
+		a.Text = a.text()
+	}
+	return a
+}
 
 func (a *Response) text() string {
 	var b strings.Builder

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/explain"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
@@ -39,6 +40,8 @@ type Request struct {
 	Remove []string
 	// Unbuilt has the images that the real deployment would build, so no registry has them.
 	Unbuilt []string `json:",omitempty"`
+	// Release is set if the changes deploy a stack. The response then has a table.
+	Release *api.BeginRequest `json:",omitempty"`
 }
 
 // Object is a secret or config. Services refer to it by its id.
@@ -85,6 +88,8 @@ type Response struct {
 	Settled bool
 	// Text says all of this in words.
 	Text string
+	// Table describes the services of a deployed stack. It is not in Text.
+	Table []api.ServiceRow `json:",omitempty"`
 }
 
 // ServicePlan is what would happen to one service if all its tasks start and stop as they should.

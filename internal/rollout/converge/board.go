@@ -21,8 +21,9 @@ type board struct {
 	// size returns the rows and columns of the terminal. It is nil for other output.
 	size func() (rows, columns uint)
 
-	inPlace []string           // the rows that the next output replaces
-	logged  map[[2]string]bool // the id and the news of slow services
+	inPlace   []string           // the rows that the next output replaces
+	logged    map[[2]string]bool // the id and the news of slow services
+	unchanged []string           // the lines of unchanged services, which are held back until the end
 }
 
 func newBoard(w Waiter, quiet bool) *board {
@@ -53,9 +54,25 @@ func (b *board) finish(f *trackedService) {
 	} else if f.Done != "" || f.Unchanged && f.err != nil {
 		line = "Service " + f.Name
 	}
-	if !b.quiet {
-		fmt.Fprintln(b, strings.TrimSuffix(line+": "+screen.Plain(f.fullStatus()), ": "))
+	line = strings.TrimSuffix(line+": "+screen.Plain(f.fullStatus()), ": ")
+	switch {
+	case b.quiet:
+	case f.Unchanged && f.ready:
+		b.unchanged = append(b.unchanged, line)
+	default:
+		fmt.Fprintln(b, line)
 	}
+}
+
+// printUnchanged names the unchanged services, or counts them if they would hide the others.
+func (b *board) printUnchanged() {
+	const maxNamed = 2
+	if len(b.unchanged) > maxNamed {
+		fmt.Fprintln(b, len(b.unchanged), "services are unchanged")
+	} else if len(b.unchanged) > 0 {
+		fmt.Fprintln(b, strings.Join(b.unchanged, "\n"))
+	}
+	b.unchanged = nil
 }
 
 // notice prints a text that stays to standard error.

@@ -127,12 +127,13 @@ func (r *Rollout) Explain(ctx context.Context, id string, err error) error {
 	return monitor.explain(ctx, r.w, id, err)
 }
 
-// Close prints the lines of the services whose wait has not ended.
+// Close prints the lines of the services that are unchanged, or whose wait has not ended.
 func (r *Rollout) Close() {
 	for _, f := range r.open() {
 		f.ended = true
 		r.board.finish(f)
 	}
+	r.board.printUnchanged()
 }
 
 func (r *Rollout) open() []*trackedService {

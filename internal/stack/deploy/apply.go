@@ -24,7 +24,9 @@ func (d *deployment) apply(ctx context.Context, p plan) error {
 	if err := d.writeAll(ctx, p.services); err != nil || !d.DryRun {
 		return err
 	}
-	return d.env.PrintPlan(ctx, d.unbuilt...)
+	table, err := d.env.PrintPlan(ctx, new(beginRequest(d)), d.unbuilt...)
+	d.release.outcome.Table = table
+	return err
 }
 
 // writeObjects makes the changes that precede those of the services.

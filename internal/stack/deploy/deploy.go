@@ -28,8 +28,8 @@ type Env interface {
 	imagebuild.Env
 	// RegistryLogin returns the user's encoded credentials for an image's registry.
 	RegistryLogin(image string) (string, error)
-	// PrintPlan prints what the collected changes would do.
-	PrintPlan(ctx context.Context, unbuilt ...string) error
+	// PrintPlan prints what the collected changes would do, and returns the table of the services.
+	PrintPlan(ctx context.Context, release *api.BeginRequest, unbuilt ...string) ([]api.ServiceRow, error)
 	// ResolveImages looks up images in their registries, each with its credentials. The client caches the responses.
 	ResolveImages(ctx context.Context, logins map[string]string) (found map[string]bool)
 	// Waiter waits for the services that the client has written so far.
@@ -108,7 +108,7 @@ func (d *deployment) planAndApply(ctx context.Context) error {
 	if len(p.refusals) > 0 {
 		return errors.Join(p.refusals...)
 	}
-	return d.apply(ctx, p)
+	return d.applyWithTable(ctx, p)
 }
 
 // refusal returns an error if the facts that are known so far forbid the deployment.

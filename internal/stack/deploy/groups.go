@@ -40,7 +40,7 @@ func (p *planner) nameNewGroups() {
 	}
 	for _, g := range slices.Sorted(maps.Keys(isNew)) {
 		line := fmt.Sprintf("Keeping %s on one node: %s", strings.Join(members[g], ", "), g)
-		p.plan.outcomes = append(p.plan.outcomes, line)
+		p.plan.table.outcomes = append(p.plan.table.outcomes, line)
 	}
 }
 

@@ -16,22 +16,24 @@ import (
 // A note is advice that "stack deploy" prints only once, such as that a Compose key is ignored. A note is new unless
 // the stack's history shows that the previous deployment had it too (notelog.go).
 
-// printNotesOf prints the new notes about the Compose files that ask for an action. It prints all notes in a dry run,
-// and for a stack that has services but no history: another tool deployed that stack, and the notes explain the
-// differences.
+// printNotesOf prints the notes about the Compose files that ask for an action: the new ones, or in a dry run all.
 func printNotesOf(ctx context.Context, d *deployment, dry bool) {
 	var history api.Stack
-	if len(d.deployed) > 0 && !dry { // after an error, all notes are new
+	if len(d.deployed) > 0 { // after an error, all notes are new
 		history, _ = daemonclient.Read[api.Stack](ctx, d.env.Client(), api.StackHistory, nil, d.name)
 	}
-	d.release.notes = noteLog{known: history.Notes, allSubjects: dry}
-	ofFiles := d.stack.NotesAgain(func(string) bool { return false })
-	if isForeign := len(d.deployed) > 0 && len(history.Releases) == 0; dry || isForeign {
-		ofFiles = d.stack.Notes
+	d.release.notes = noteLog{known: history.Notes}
+	if dry {
+		d.release.notes = noteLog{allSubjects: true}
 	}
 	var notes []note
-	for _, n := range ofFiles {
+	for _, n := range d.stack.NotesAgain(func(string) bool { return false }) {
 		notes = append(notes, note{prefix: strings.TrimSuffix(n.String(), n.Text), subject: n.Path, text: n.Text})
+	}
+	isOfAnotherTool := len(d.deployed) > 0 && len(history.Releases) == 0
+	if isOfAnotherTool && len(d.stack.Notes) > len(notes) {
+		notes = append(notes, note{text: "miniswarm reads some keys differently from 'docker stack deploy'; " +
+			"'miniswarm stack config' lists them."})
 	}
 	d.printNewNotes(notes...)
 }

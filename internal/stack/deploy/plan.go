@@ -20,6 +20,7 @@ type plan struct {
 	notes    []note
 	// outcomes say what was inferred.
 	outcomes []string
+	table    tableText
 	// withheld has the edited files that are not deployed, because tasks have written to them.
 	withheld []cluster.WithheldEdit
 

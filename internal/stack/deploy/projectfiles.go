@@ -98,17 +98,21 @@ func (p *planner) addFileLines() {
 	isRefusal := func(l projectfiles.Line) bool { return l.Level == projectfiles.Refusal }
 	isRefused := slices.ContainsFunc(p.fileLines, isRefusal)
 	for _, l := range p.fileLines {
+		outcomes, notes := &p.plan.outcomes, &p.plan.notes
+		if l.InTable {
+			outcomes, notes = &p.plan.table.outcomes, &p.plan.table.notes
+		}
 		switch located := p.stack.VolumeError(p.key(l.Service), l.Target, l.Source+" "+l.Text); {
 		case isRefusal(l):
 			p.refuse(located)
 		case isRefused:
 		case l.Level == projectfiles.Note:
 			prefix := strings.TrimSuffix(located.Error(), l.Text)
-			p.addNote(note{prefix: prefix, subject: l.Source + " of " + p.key(l.Service), text: l.Text})
+			*notes = append(*notes, note{prefix: prefix, subject: l.Source + " of " + p.key(l.Service), text: l.Text})
 		case l.Level == projectfiles.Warning:
 			p.warn("%v", located)
 		case l.Level == projectfiles.Outcome || p.DryRun:
-			p.plan.outcomes = append(p.plan.outcomes, fmt.Sprintf("%s: %s %s", l.Service, l.Source, l.Text))
+			*outcomes = append(*outcomes, fmt.Sprintf("%s: %s %s", l.Service, l.Source, l.Text))
 		}
 	}
 }

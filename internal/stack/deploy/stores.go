@@ -27,7 +27,7 @@ func (p *planner) noteStores() {
 	known := storeNotes(before)
 	for _, note := range storeNotes(p.specs.Services) {
 		if !slices.Contains(known, note) {
-			p.warn("%s", note)
+			p.plan.table.below = append(p.plan.table.below, note)
 		}
 	}
 }

@@ -35,23 +35,30 @@ type Line struct {
 	Level           Level
 	// Source is the subject of the sentence, and Text the rest.
 	Source, Text string
+	// InTable is set if the table of the services says the same.
+	InTable bool
 }
 
 // Lines says what becomes of each mount. It leaves out ordinary bind mounts of the nodes' paths.
 func (p *Plan) Lines() (lines []Line) {
 	for _, d := range p.decisions {
-		add := func(level Level, text string) {
-			lines = append(lines, Line{d.service.Name, d.Target, level, p.shown(d.bind), text})
+		addLine := func(level Level, text string, inTable bool) {
+			lines = append(lines, Line{d.service.Name, d.Target, level, p.shown(d.bind), text, inTable})
 		}
+		add := func(level Level, text string) { addLine(level, text, false) }
 		if d.fate == refused {
 			add(Refusal, d.why)
 			continue
 		}
 		if text := p.outcome(d); text != "" {
-			add(p.levelOfOutcome(d), text)
+			addLine(p.levelOfOutcome(d), text, p.isInTable(d))
 		}
 		if level, text := p.backupLine(d); text != "" {
-			add(level, text)
+			addLine(level, text, level == Outcome)
+		}
+		if d.fate == sent && !d.ReadOnly && d.local.Kind != Missing {
+			addLine(Note, "is writable: each replica keeps its own writes in a volume, which moves and is backed up; "+
+				"if no task writes to it, add :ro", true)
 		}
 		for _, text := range p.notes(d) {
 			add(Note, text)
@@ -64,6 +71,21 @@ func (p *Plan) Lines() (lines []Line) {
 		}
 	}
 	return lines
+}
+
+// isInTable reports whether a mount's outcome only says what and where it is, and nothing about edits or missing data.
+func (p *Plan) isInTable(d decision) bool {
+	switch d.fate {
+	case sent:
+		return d.local.Kind != Missing
+	case seeded:
+		isLost := d.exists && p.where(d) == ""
+		return !isLost && !p.isEdited(d) && d.local.Err == nil
+	case stays:
+		isPinned := d.node != nil && !d.node.Drained
+		return isPinned && !d.isOutdated && p.ownCopyNote(d) == ""
+	}
+	return d.fate == created && d.exists
 }
 
 func (p *Plan) levelOfOutcome(d decision) Level {
@@ -169,10 +191,6 @@ func (p *Plan) where(d decision) string {
 // notes returns the lasting limits of a mount.
 func (p *Plan) notes(d decision) (texts []string) {
 	at := p.holdersOf(d.bind)
-	if d.fate == sent && !d.ReadOnly && d.local.Kind != Missing {
-		texts = append(texts, "is writable: each replica keeps its own writes in a volume, which moves and is backed up; "+
-			"if no task writes to it, add :ro")
-	}
 	if d.entry != nil && p.needsConstraint(d) {
 		texts = append(texts, fmt.Sprintf("pins the service with a constraint; before a move or after a recovery, run "+
 			"'miniswarm service update --constraint-rm %s %s'", pinPrefix+d.node.ID, d.service.Name))

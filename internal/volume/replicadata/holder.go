@@ -80,7 +80,7 @@ func NodeOf(snap *cluster.Snapshot, t *cluster.Task) string {
 func PassOn(holder, t *cluster.Task, slot []*cluster.Task) {
 	var paths, written []string
 	for _, v := range Volumes(holder) {
-		if !isReplicaVolume(mountOf(&t.Spec, v.Target)) {
+		if !IsReplicaVolume(mountOf(&t.Spec, v.Target)) {
 			continue
 		}
 		paths = append(paths, v.Target)

@@ -17,8 +17,8 @@ import (
 
 const staysOutdated = "as an outdated volume (on nodes from miniswarm 0.8 on)"
 
-// isReplicaVolume reports whether a mount is an anonymous volume or a writable uploaded file.
-func isReplicaVolume(m mount.Mount) bool {
+// IsReplicaVolume reports whether a mount is an anonymous volume or a writable uploaded file.
+func IsReplicaVolume(m mount.Mount) bool {
 	_, isUploaded := cluster.SentFiles(m)
 	return !m.ReadOnly && (isUploaded || m.Type == mount.TypeVolume && m.Source == "")
 }
@@ -33,7 +33,7 @@ func IsEditedFile(was, is mount.Mount) bool {
 // Targets returns the paths of the replica volumes that a spec shows. Its image may add others.
 func Targets(spec swarm.ServiceSpec) (targets []string) {
 	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
-		if isReplicaVolume(m) {
+		if IsReplicaVolume(m) {
 			targets = append(targets, path.Clean(m.Target))
 		}
 	}
@@ -52,7 +52,7 @@ func Risk(old, next swarm.ServiceSpec, target string, hasOldNode bool) string {
 	switch {
 	case adopts:
 		return "which it keeps if " + is.Source + " is its current volume; otherwise it stays " + staysOutdated
-	case !isReplicaVolume(is) || is.Type != was.Type:
+	case !IsReplicaVolume(is) || is.Type != was.Type:
 		return "which the changed mount does not get; it stays " + staysOutdated +
 			", and 'miniswarm volume export' and 'volume import' copy it to another volume"
 	case IsEditedFile(was, is) && IsConfigFile(target):
@@ -109,7 +109,7 @@ func RollbackWarnings(snap *cluster.Snapshot, svc *cluster.Service, to swarm.Ser
 	}
 	for _, m := range svc.Spec.TaskTemplate.ContainerSpec.Mounts {
 		isNamed := m.Type == mount.TypeVolume && m.Source != "" && !m.ReadOnly
-		if isNamed && isReplicaVolume(MountAt(to, path.Clean(m.Target))) {
+		if isNamed && IsReplicaVolume(MountAt(to, path.Clean(m.Target))) {
 			warnings = append(warnings, fmt.Sprintf("Warning: service %s starts without its data in %s, because that "+
 				"release does not mount volume %s there. The volume is kept; to use it again, deploy your file again.",
 				to.Name, m.Target, m.Source))

@@ -211,7 +211,7 @@ func TestUnchangedDeployDoesNotWait(t *testing.T) {
 	d := startOneService(t)
 	d.deployPinned()
 	out := d.run("stack deploy -c - s")
-	if !strings.Contains(out, "Service s_web is unchanged\nWarning: service s_web on vm1, vm3: port in use\n"+
+	if !strings.Contains(out, "Warning: service s_web on vm1, vm3: port in use\nService s_web is unchanged\n"+
 		"The deployment of stack s succeeded in ") {
 		t.Errorf("it printed:\n%s", out)
 	}

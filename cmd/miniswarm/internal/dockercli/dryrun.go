@@ -48,11 +48,14 @@ func (c *recordingCLI) StartDryRun(cmd *cobra.Command) bool {
 	return true
 }
 
-// PrintPlan asks the daemon for the result of the collected changes, and prints it.
-func (c *recordingCLI) PrintPlan(ctx context.Context, unbuilt ...string) error {
-	c.recorder().plan.Unbuilt = unbuilt
+// PrintPlan asks the daemon for the result of the collected changes, and prints it. For a stack's release, it returns
+// the table of the services.
+func (c *recordingCLI) PrintPlan(
+	ctx context.Context, release *api.BeginRequest, unbuilt ...string,
+) ([]api.ServiceRow, error) {
+	c.recorder().plan.Release, c.recorder().plan.Unbuilt = release, unbuilt
 	plan, err := daemonclient.Plan(ctx, c.recorder().APIClient, c.recorder().plan)
-	return printDryRun(c, plan, err)
+	return plan.Table, printDryRun(c, plan, err)
 }
 
 func printDryRun(rc *recordingCLI, plan api.Summary, err error) error {

@@ -32,7 +32,8 @@ func waitForConvergence(rc *recordingCLI, cmd *cobra.Command) {
 			if err := run(cmd, args); err != nil {
 				return err
 			}
-			return rc.PrintPlan(cmd.Context())
+			_, err := rc.PrintPlan(cmd.Context(), nil)
+			return err
 		}
 		errs := []error{run(cmd, args)}
 		if detach {
