@@ -44,8 +44,8 @@
 // history and a failure action. It checks the command's result, what runs afterwards, what visitors got, and that a
 // rollback repairs a failure. rolloutlimits_test.go lists the cases that no orchestrator could decide.
 //
-// The probes, routing tables and decisions are the product's. The programs, the forwarding of visitors' requests and
-// the CLI's sequence of API calls are models. Health checks run at their interval, as before Docker Engine 25.
+// The commands (packages deploy and converge), probes, routing tables and decisions are the product's. The programs and
+// the forwarding of visitors' requests are models. Health checks run at their interval, as before Docker Engine 25.
 //
 //	go test ./test/sim -run TestRollouts                   each behavior with each value of each dimension
 //	go test ./test/sim -run TestRollouts -strength 3       with each three values, as in make test-all; 7 runs all

@@ -62,6 +62,12 @@ func (c controlAPI) Dial(ctx context.Context, nodeID string) (net.Conn, error) {
 	return c.p.manager.Dial(ctx, nodeID)
 }
 
+func (c controlAPI) TaskLogs(
+	ctx context.Context, nodeID string, req protocol.LogRequest, each func(protocol.LogMessage) error,
+) error {
+	return c.p.manager.TaskLogs(ctx, nodeID, req, each)
+}
+
 func (c controlAPI) IDs() cluster.IDs           { return randomIDs }
 func (c controlAPI) Members() []protocol.Member { return c.p.store.Members() }
 func (c controlAPI) Reachability(nodeID string) swarm.Reachability {

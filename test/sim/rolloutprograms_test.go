@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/volume"
 
 	"github.com/miniswarm/miniswarm/agent"
 	"github.com/miniswarm/miniswarm/agent/docker"
@@ -252,7 +253,7 @@ func (p *programs) set(image string, to *program) {
 // connect lets a host's agent and proxy see the programs.
 func (p *programs) connect(h *host, cfg *agent.Config) {
 	byPID := func(pid int) *replica { return p.find(func(r *replica) bool { return r.h == h && r.pid == pid }) }
-	cfg.Engine = programEngine{cfg.Engine, h}
+	cfg.Engine, cfg.VolumeList = programEngine{cfg.Engine, h}, noVolumes{}
 	cfg.Listeners = func(pid int) (map[uint16]int, error) {
 		r := byPID(pid)
 		if r == nil {
@@ -287,6 +288,18 @@ func (p *programs) connect(h *host, cfg *agent.Config) {
 			return p.at(to.Addr()).dial("proxy", to.Port())
 		},
 	}})
+}
+
+// noVolumes lets a node tell a deployment that it has no data.
+type noVolumes struct{}
+
+func (noVolumes) NamedVolumes(context.Context) ([]*volume.Volume, error)     { return nil, nil }
+func (noVolumes) AllContainers(context.Context) ([]container.Summary, error) { return nil, nil }
+
+func (noVolumes) VolumeEvents(ctx context.Context, opened, _ func()) error {
+	opened()
+	<-ctx.Done()
+	return ctx.Err()
 }
 
 // programEngine starts a program with each container.

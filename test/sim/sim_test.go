@@ -26,6 +26,7 @@ var (
 func TestMain(m *testing.M) {
 	flag.Parse()
 	wal.SegmentSizeBytes = 256 << 10 // so that each log has several segments
+	startSignalHandling()
 	os.Exit(m.Run())
 }
 

@@ -1,0 +1,65 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+var (
+	errRefused = &net.OpError{Op: "dial", Net: "unix", Err: syscall.ECONNREFUSED}
+	errReset   = &net.OpError{Op: "read", Net: "unix", Err: syscall.ECONNRESET}
+)
+
+// connection brings the requests of one command to the socket of a manager.
+type connection struct {
+	h     *host
+	polls pollGate
+	// refusal describes the first response with an error, other than a conflict of versions.
+	refusal atomic.Pointer[string]
+}
+
+func (c *connection) RoundTrip(req *http.Request) (*http.Response, error) {
+	ctx, cancel := context.WithCancel(req.Context())
+	defer cancel()
+	c.polls.pass(c.h, req)
+	for c.h.frozen.Load() > 0 && pause(ctx, 50*time.Millisecond) == nil {
+	}
+	p := c.h.managerProcess()
+	switch {
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	case p == nil, c.h.disk.powerOff.Load():
+		return nil, errRefused
+	}
+	defer context.AfterFunc(p.ctx, cancel)()
+	received, rec := req.Clone(ctx), httptest.NewRecorder()
+	if received.Body == nil {
+		received.Body = http.NoBody
+	}
+	p.api.Socket().ServeHTTP(rec, received)
+	switch {
+	case req.Context().Err() != nil:
+		return nil, req.Context().Err()
+	case p.ctx.Err() != nil:
+		return nil, errReset
+	case rec.Code >= http.StatusBadRequest && !strings.Contains(rec.Body.String(), "out of sequence"):
+		text := fmt.Sprintf("%s %s at %s: %d %s", req.Method, req.URL.Path, c.h, rec.Code, bytes.TrimSpace(rec.Body.Bytes()))
+		c.h.w.trace("%s", text)
+		c.refusal.CompareAndSwap(nil, &text)
+	}
+	return responseTo(req, rec), nil
+}
+
+func responseTo(req *http.Request, rec *httptest.ResponseRecorder) *http.Response {
+	return &http.Response{Request: req, StatusCode: rec.Code, Header: rec.Header(), Body: io.NopCloser(rec.Body),
+		ContentLength: int64(rec.Body.Len())}
+}
