@@ -133,7 +133,7 @@ SOAK_SEED := $(or $(SEED),$(shell od -An -N4 -tu4 /dev/urandom | tr -d " "))
 SEEDS ?= 1000
 TIMES ?= 1
 sim: ## Run the simulator with SEEDS=n seeds, or trace one SEED=n (TIMES=n repeats it, LOGS=1 adds daemon logs, MEMBERS=1 changes managers)
-	MINISWARM_TEST_SEED=$(SOAK_SEED) go test -count=1 -timeout 600m ./test/sim -run TestSeeds $(if $(SEED),-v -seed $(SEED) -times $(TIMES) $(if $(LOGS),-logs),-seeds $(SEEDS)) $(if $(MEMBERS),-members)
+	MINISWARM_TEST_SEED=$(SOAK_SEED) go test -count=1 -timeout 600m ./test/sim -run 'TestSeeds|TestStacks' $(if $(SEED),-v -seed $(SEED) -times $(TIMES) $(if $(LOGS),-logs),-seeds $(SEEDS)) $(if $(MEMBERS),-members)
 
 chaos: SHELL = /bin/bash -o pipefail
 chaos: SEEDS = 1

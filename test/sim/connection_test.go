@@ -45,7 +45,7 @@ func (c *connection) RoundTrip(req *http.Request) (*http.Response, error) {
 	if received.Body == nil {
 		received.Body = http.NoBody
 	}
-	p.api.Socket().ServeHTTP(rec, received)
+	p.socket.ServeHTTP(rec, received)
 	switch {
 	case req.Context().Err() != nil:
 		return nil, req.Context().Err()

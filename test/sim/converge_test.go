@@ -32,10 +32,16 @@ func (w *world) play(ctx context.Context, o options) (r result) {
 		end()
 		running.Wait()
 		time.Sleep(stopDelay + time.Second) // delayed stops of earlyStopEngine
+		if o.stacks {
+			w.programs.wait()
+		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		r.trace, r.violations = strings.Join(w.lines, "\n"), w.violations
 	}()
+	if o.stacks {
+		w.programs = newPrograms(life, w)
+	}
 	if err := w.build(size, o); err != nil {
 		w.violation("build: %v", err)
 		return r
@@ -47,6 +53,15 @@ func (w *world) play(ctx context.Context, o options) (r result) {
 	w.trace("%d managers and %d workers are ready; stores without TCP: %v; roles change: %v", w.managers,
 		len(w.hosts)-w.managers, w.raftNetwork != nil, w.rolesChange)
 	running.Go(func() { w.invariants.run(life) })
+	if o.stacks {
+		running.Go(func() {
+			for changes := (changeTracer{}); pause(life, 100*time.Millisecond) == nil; {
+				changes.trace(w, w.newestSnapshot())
+			}
+		})
+		r.acked, r.ops = w.playStacks(ctx, o)
+		return r
+	}
 
 	cl := &clients{w: w}
 	op := &operator{w: w, rand: w.random(1)}
@@ -149,6 +164,9 @@ func (w *world) difference() string {
 		n := len(w.hosts)
 		if s.Spec.Mode.Replicated != nil {
 			n = int(*s.Spec.Mode.Replicated.Replicas)
+		}
+		if s.Spec.Name == inStack("migrate") {
+			n = 0
 		}
 		if job := s.Spec.Mode.ReplicatedJob; job != nil {
 			if n, want := completed(snap, s), int(*job.TotalCompletions); n != want {

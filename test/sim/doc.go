@@ -51,9 +51,19 @@
 //	go test ./test/sim -run TestRollouts -strength 3       with each three values, as in make test-all; 7 runs all
 //	go test ./test/sim -run TestRollouts/404/start-first   every case that matches, with its trace if -v is given
 //
+// # Stacks
+//
+// TestStacks combines the two: a user deploys good and broken versions of a stack with depends_on and a migration, and
+// rolls back, during the faults of a seed. Commands have --prune, --rollback-on-failure or --detach, get Ctrl-C or
+// SIGKILL, and run two at once. Their writes are delayed, lose their responses, or are followed by a crash of the
+// leader. Clocks and roles do not change. "make sim" runs one such seed for every four others.
+//
+//	go test ./test/sim -v -run TestStacks -seed 123
+//
 // # Tests of the simulator
 //
 // TestBroken... run clusters with an injected bug: a log that reports data as synced too early, an agent that reports a
 // container as stopped too early, managers that read without asking the others, removals of members that are decided
-// with replies of dead members, and voters without data. These tests fail if the simulator does not detect the bug.
+// with replies of dead members, voters without data, and lost removals and exit codes. These tests fail if the
+// simulator does not detect the bug.
 package sim

@@ -64,3 +64,15 @@ func TestBrokenLearnersAreCaught(t *testing.T) {
 	expectViolation(t, options{bugs: injectedBugs{forged: snapshotReplies}, faults: []faultKind{kill, flaky}}, 4,
 		"log of this manager is inconsistent")
 }
+
+// TestBrokenPruneIsCaught: a deployment whose removals are lost succeeds with services of another version.
+func TestBrokenPruneIsCaught(t *testing.T) {
+	expectViolation(t, options{bugs: injectedBugs{lostRemovals: true}, stacks: true, faults: []faultKind{transfer}}, 12,
+		"has not removed")
+}
+
+// TestBrokenExitCodesAreCaught: if every exit looks clean, a broken version succeeds.
+func TestBrokenExitCodesAreCaught(t *testing.T) {
+	expectViolation(t, options{bugs: injectedBugs{lostExitCodes: true}, stacks: true, faults: []faultKind{transfer}}, 24,
+		"S2: ")
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -20,6 +21,8 @@ import (
 type invariants struct {
 	w         *world
 	followers sync.WaitGroup
+	// allStartFirst is set if all services are updated in that order.
+	allStartFirst atomic.Bool
 
 	mu               sync.Mutex // guards all below
 	leaderOfTerm     map[uint64]string
@@ -129,7 +132,7 @@ func (c *invariants) checkSlots() {
 				}
 				continue
 			}
-			if t.ServiceAnnotations.Name == serviceName(3) { // start-first
+			if t.ServiceAnnotations.Name == serviceName(3) || c.allStartFirst.Load() { // start-first
 				continue
 			}
 			slot := t.ServiceID + "." + t.SlotName()
@@ -264,10 +267,18 @@ func (c *invariants) checkIsolatedHost(h *host, let func(time.Duration), lasts t
 		now[i.ID] = true
 	}
 	for _, i := range before {
-		if same && !now[i.ID] && i.Image != failingImage && i.Image != completingImage {
+		if same && !now[i.ID] && !c.w.exitsItself(i.Image) {
 			c.w.violation("I13: %s is isolated and has stopped %s", h, i.Name)
 		}
 	}
+}
+
+// exitsItself reports whether the containers of an image end without being stopped.
+func (w *world) exitsItself(image string) bool {
+	if w.programs != nil {
+		return len(w.programs.filter(func(r *replica) bool { return r.image == image && r.lifetime > 0 })) > 0
+	}
+	return image == failingImage || image == completingImage
 }
 
 // reachable returns the hosts from which messages can reach h, also through other hosts. minor reports whether the

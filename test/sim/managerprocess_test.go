@@ -32,6 +32,7 @@ type managerProcess struct {
 	raftID  uint64
 	manager *manager.Manager
 	api     *engineapi.Server
+	socket  http.Handler    // of api; it is expensive to build
 	pool    *http.Transport // to other managers
 	done    chan struct{}
 }
@@ -110,12 +111,16 @@ func (p *process) open(peers []protocol.Member) (*managerProcess, error) {
 	if g.store, err = raftstore.Open(cfg); err != nil {
 		return nil, err
 	}
+	h.w.mu.Lock()
+	h.w.stores = append(h.w.stores, g.store)
+	h.w.mu.Unlock()
 	g.raftID = g.store.Status().RaftID
 	h.raftID.Store(g.raftID)
 	if g.api, err = engineapi.New(engineapi.Config{Local: localAPI{p: g}, Engine: "unix:///nowhere", Logger: log,
 		Version: "sim"}); err != nil {
 		return nil, err
 	}
+	g.socket = g.api.Socket()
 	mc := manager.Config{NodeID: h.id(), Addr: address(h.i), Store: g.store, Credentials: h.creds, Logger: log,
 		EngineAPI: g.api.Cluster(), Now: h.now}
 	if cfg.Bootstrap {

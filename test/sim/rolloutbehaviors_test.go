@@ -57,11 +57,13 @@ type stackService struct {
 	declared []uint16
 	domain   string // "": oldDomain
 	keys     string // one more line for the Compose file
+	tag      string // of its image; "": by its version's place in the behavior
 	// sharesImage gives it the HEALTHCHECK of web's image.
 	sharesImage bool
 }
 
 func (s stackService) withKeys(keys string) stackService { s.keys = keys; return s }
+func (s stackService) tagged(tag string) stackService    { s.tag = tag; return s }
 func (s stackService) at(domain string) stackService     { s.domain = domain; return s }
 
 func (s stackService) declaring(ports ...uint16) stackService { s.declared = ports; return s }

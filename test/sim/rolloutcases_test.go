@@ -153,7 +153,7 @@ func (c rolloutCase) combinations(n int) (ids []int) {
 
 // imageOf names the image of a service in a version of the stack.
 func (c rolloutCase) imageOf(v stackVersion, service string) string {
-	tag := "failed"
+	tag := cmp.Or(v[service].tag, "failed")
 	switch v[service].program {
 	case c.old[service].program:
 		tag = "old"

@@ -68,6 +68,16 @@ type programs struct {
 	replicas []*replica          // including stopped ones
 }
 
+func newPrograms(ctx context.Context, w *world) *programs {
+	return &programs{w: w, ctx: ctx, byImage: map[string]*program{}}
+}
+
+// wait waits for the programs after the end of their world.
+func (p *programs) wait() {
+	p.running.Wait()
+	time.Sleep(time.Minute) // the timeouts of abandoned probes
+}
+
 // replica is one run of a program.
 type replica struct {
 	*program
@@ -114,6 +124,9 @@ func (r *replica) sleep(d time.Duration) bool {
 
 func (r *replica) exit(code int) {
 	r.exitedItself.Store(true)
+	if r.all.w.bugs.lostExitCodes {
+		code = 0
+	}
 	r.h.engine.Exit(r.id, code)
 }
 
@@ -272,9 +285,12 @@ func (p *programs) connect(h *host, cfg *agent.Config) {
 	}
 	// All nodes use the shortcut of the leader's own. A TLS handshake for each probe would take a third of the CPU time.
 	cfg.LocalStream = func(id string) net.Conn {
-		ours, theirs := p.w.net.newConn(h.i), p.w.net.newConn(0)
-		ours.peer, theirs.peer = theirs, ours
 		if leader := p.w.leader(); leader != nil {
+			ours, theirs := p.w.net.newConn(h.i), p.w.net.newConn(leader.h.i)
+			ours.peer, theirs.peer = theirs, ours
+			p.w.net.mu.Lock()
+			p.w.net.conns[ours], p.w.net.conns[theirs] = struct{}{}, struct{}{} // so that faults affect it
+			p.w.net.mu.Unlock()
 			if d := leader.manager.Dispatcher(); d != nil && d.TakeStream(theirs, h.id(), id) {
 				return ours
 			}

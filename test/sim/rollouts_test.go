@@ -100,15 +100,14 @@ type rolloutRun struct {
 
 func (r *rolloutRun) inCluster(ctx context.Context, w *world, play func(context.Context)) {
 	ctx, end := context.WithCancel(ctx)
-	w.managers, w.programs = 1, &programs{w: w, ctx: ctx, byImage: map[string]*program{}}
+	w.managers, w.programs = 1, newPrograms(ctx, w)
 	r.w, r.cli, r.visitors = w, &commands{ctx: ctx, w: w}, &visitors{w: w, c: r.rolloutCase}
 	var running sync.WaitGroup
 	defer func() {
 		end()
 		running.Wait()
-		w.programs.running.Wait()
 		w.invariants.followers.Wait()
-		time.Sleep(time.Minute) // the timeouts of abandoned probes
+		w.programs.wait()
 	}()
 	err := w.addHosts(1)
 	if err == nil {
@@ -130,24 +129,11 @@ func (r *rolloutRun) inCluster(ctx context.Context, w *world, play func(context.
 func (r *rolloutRun) traceChanges(leader *managerProcess) {
 	watch := leader.store.Watch(1024)
 	defer watch.Close()
-	shown := map[string]string{}
-	show := func(id, text string) {
-		if shown[id] != text {
-			shown[id] = text
-			r.w.trace("%s", text)
-		}
-	}
-	hadActed := false
+	changes, hadActed := changeTracer{}, false
 	for range watch.Events() {
 		snap := leader.store.Snapshot()
-		for t := range snap.Tasks() {
-			show(t.ID, fmt.Sprintf("  task %.4s of %s in slot %d: %s, desired %s %s",
-				t.ID, t.Spec.ContainerSpec.Image, t.Slot, t.Status.State, t.DesiredState, t.Status.Err))
-		}
+		changes.trace(r.w, snap)
 		for svc := range snap.Services() {
-			if u := svc.UpdateStatus; u != nil {
-				show(svc.ID, fmt.Sprintf("service %s: %s: %s", svc.Spec.Name, u.State, u.Message))
-			}
 			if svc.Spec.Name == inStack(r.subjectName()) {
 				hasActed := isRolledBack(svc) || updateState(svc) == swarm.UpdateStatePaused
 				if hasActed && !hadActed {

@@ -50,6 +50,11 @@ func (r *result) linearizable() {
 
 func play(t *testing.T, seed uint64) {
 	r := run(t, options{seed: seed})
+	r.report(t, seed)
+	t.Logf("%d of %d requests succeeded; converged after %s", r.acked, r.ops, r.converged)
+}
+
+func (r *result) report(t *testing.T, seed uint64) {
 	if *oneSeed != 0 {
 		t.Logf("trace of seed %d:\n%s", seed, r.trace)
 	}
@@ -64,7 +69,6 @@ func play(t *testing.T, seed uint64) {
 		t.Errorf("seed %d, repeat with make sim %s:\n%s", seed, again,
 			strings.Join(r.violations[:min(len(r.violations), 20)], "\n"))
 	}
-	t.Logf("%d of %d requests succeeded; converged after %s", r.acked, r.ops, r.converged)
 }
 
 // ordinarySeeds returns how many seeds the tests play unless a flag says otherwise. `make test-all` sets
@@ -83,14 +87,17 @@ func ordinarySeeds() int {
 
 // TestSeeds runs seeds. The ordinary tests use the same seeds everywhere, so that a failure can be repeated on another
 // machine. `make sim` and `make soak` use new ones.
-func TestSeeds(t *testing.T) {
+func TestSeeds(t *testing.T) { forSeeds(t, cmp.Or(*seeds, ordinarySeeds()), play) }
+
+// forSeeds plays n seeds, or the one that the flags name.
+func forSeeds(t *testing.T, n int, play func(*testing.T, uint64)) {
 	if *oneSeed != 0 {
 		for range *times {
 			play(t, *oneSeed)
 		}
 		return
 	}
-	first, n := testseed.First(t)+1, cmp.Or(*seeds, ordinarySeeds())
+	first := testseed.First(t) + 1
 	for i := range n {
 		seed := first + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

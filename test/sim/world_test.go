@@ -46,6 +46,10 @@ type injectedBugs struct {
 	staleReads bool
 	// forged: the leader gets replies in the name of other members.
 	forged forgedReply
+	// lostRemovals: the removal of a stack's service is acknowledged, but not made.
+	lostRemovals bool
+	// lostExitCodes: engines report 0 for every program that exits.
+	lostExitCodes bool
 }
 
 // options are the parameters of a run.
@@ -56,6 +60,8 @@ type options struct {
 	faults []faultKind
 	// overload takes the place of the faults, in a cluster with more workers and fixed roles.
 	overload func(*world, *rand.Rand)
+	// stacks replaces the clients and the operator by the user of TestStacks, in a cluster with fixed roles.
+	stacks bool
 }
 
 // world is a simulated cluster with its machines.
@@ -80,6 +86,7 @@ type world struct {
 	mu         sync.Mutex // guards all below
 	lines      []string
 	violations []string
+	stores     []*raftstore.Store // including closed ones
 }
 
 // result is the result of a run.
@@ -216,6 +223,7 @@ func (w *world) build(size *rand.Rand, o options) error {
 	if o.overload != nil {
 		workers, w.rolesChange = 10-w.managers, false // smaller clusters have no rule for a mass silence
 	}
+	w.rolesChange = w.rolesChange && !o.stacks
 	return w.addHosts(workers)
 }
 
@@ -420,7 +428,7 @@ func (w *world) api(ctx context.Context, h *host, method, path string, body any)
 		req.Header.Set("Content-Type", "application/json")
 	}
 	rec := httptest.NewRecorder()
-	p.api.Socket().ServeHTTP(rec, req)
+	p.socket.ServeHTTP(rec, req)
 	if rec.Code >= 500 && !strings.Contains(rec.Body.String(), "out of sequence") {
 		w.trace("%s %s at %s: %d %s", method, path, h, rec.Code, strings.TrimSpace(rec.Body.String()))
 		return noAnswer, nil
