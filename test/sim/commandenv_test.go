@@ -106,5 +106,8 @@ func (e *commandEnv) SetContent(
 
 func (*commandEnv) ResolveImages(context.Context, map[string]string) map[string]bool { return nil }
 
-func (*commandEnv) RegistryLogin(string) (string, error)       { return "", errors.ErrUnsupported }
-func (*commandEnv) PrintPlan(context.Context, ...string) error { return errors.ErrUnsupported }
+func (*commandEnv) RegistryLogin(string) (string, error) { return "", errors.ErrUnsupported }
+
+func (*commandEnv) PrintPlan(context.Context, *api.BeginRequest, ...string) ([]api.ServiceRow, error) {
+	return nil, errors.ErrUnsupported
+}
