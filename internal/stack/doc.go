@@ -5,6 +5,7 @@
 //	deploy/gather.go                        collects the facts, in the steps below
 //	inputfile                               reads YAML and env files within limits
 //	compose/load.go, specs.go               check and merge the Compose files, and convert them into specs
+//	takeover, composehost                   find the same project under Docker Compose, and replace it
 //	projectfiles/decide.go, pack.go         decide what becomes of each bind mount, and pack the files to send
 //	internal/image/imagestore               keeps those archives on the managers, as it keeps images
 //	grouping/assign.go                      forms the placement groups, when the leader checks the stack

@@ -91,6 +91,8 @@ func (s *Server) addRoutes() {
 		api.Rollouts:      rollouts,
 		api.StackOutcome:  s.releaseOutcome,
 		api.ProbeStack:    probeStack,
+		api.FindCompose:   takesJSON(findCompose),
+		api.ReturnVolumes: returnVolumes,
 		api.RollBackStack: takesJSON(s.rollBackStack),
 
 		api.AnonymousData:   anonymousData,
@@ -108,6 +110,7 @@ func (s *Server) addRoutes() {
 	s.handleBoth(api.RunTask, s.forwarder.onLeaderWithoutLimit(takesJSON(runOneOff)))
 	s.swarm.Handle(string(api.RelayLog), s.forwarder.onLeaderWithoutLimit(relayTaskLog))
 	s.handleBoth(api.DrainImages, s.forwarder.onLeaderWithoutLimit(takesJSON(s.pullDrainImages)))
+	s.handleBoth(api.TakeOver, s.forwarder.onLeaderWithoutLimit(takesJSON(takeOver)))
 	s.handleBoth(api.RemoveVolume, s.forwarder.onLeaderWithoutLimit(takesJSON(removeVolume)))
 	s.handleBoth(api.ExportVolume, s.forwarder.onLeaderWithoutLimit(exportVolume))
 	s.handleBoth(api.VolumeContents, s.forwarder.onLeaderWithoutLimit(volumeContents))

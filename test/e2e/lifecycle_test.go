@@ -38,6 +38,9 @@ func TestLifecycle(t *testing.T) {
 		rows = append(rows, row)
 		t.Run(name, func(t *testing.T) { newLifecycle(t, name).live(t, row.steps) })
 		t.Run(name+" under Compose", func(t *testing.T) { measureUnderCompose(t, name, row.compose) })
+		if name == "django" || name == "wordpress" {
+			t.Run(name+" takeover", func(t *testing.T) { takeOverApplication(t, name) })
+		}
 		if name == "django" {
 			t.Run(name+" without named volumes", djangoWithoutNamedVolumes)
 		}

@@ -9,6 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
+const composeProgram = "/var/lib/miniswarm-compose/docker-compose"
+
 // measureUnderCompose runs an application's files, good release and clients under Docker Compose on one host.
 func measureUnderCompose(t *testing.T, name string, cells *stepCells) {
 	c := ownCluster(t, "compose", lab.Options{Nodes: 1, DiskMiB: 16 << 10, EngineOnDisk: true})
@@ -73,7 +75,7 @@ func (w *lifecycle) compose(t *testing.T, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), appLimit)
 	defer cancel()
-	argv := []string{"env", "DOCKER_BUILDKIT=0", "/var/lib/miniswarm-compose/docker-compose", "--project-directory", w.dir}
+	argv := []string{"env", "DOCKER_BUILDKIT=0", composeProgram, "--project-directory", w.dir}
 	out, err := w.Output(ctx, "vm1", append(argv, args...)...)
 	if err != nil {
 		t.Fatalf("docker compose %s: %v\n%s", strings.Join(args, " "), err, out)

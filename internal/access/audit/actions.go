@@ -72,6 +72,7 @@ var actions = map[api.Route]action{
 
 	api.BeginRelease:  {words: "stack deploy", is: lasting},
 	api.RollBackStack: {words: "stack rollback", is: lasting | mayBeDry},
+	api.TakeOver:      {words: "stack deploy --take-over"},
 	api.RunTask:       {words: "service run", of: cluster.KindService, is: lasting},
 	api.StopTask:      {words: "stop", of: cluster.KindTask},
 	api.TaskEngine:    {of: cluster.KindTask, is: quiet},
@@ -109,7 +110,7 @@ var actions = map[api.Route]action{
 var quietWrites = []api.Route{
 	api.Check, api.Plan, api.PlanNodes, api.NodeWarnings, api.BindSources, api.ImageVolumes, api.DomainLogs,
 	api.MissingBlobs, api.UploadBlob, api.ReportRelease, api.StartTask, api.BackupTurn, api.EndBackupTurn,
-	api.RecoverTrial, api.NotifyTest, api.DrainImages,
+	api.RecoverTrial, api.NotifyTest, api.DrainImages, api.FindCompose, api.ReturnVolumes,
 	"POST /containers/{id}/attach", "POST /containers/{id}/wait", "POST /containers/{id}/resize",
 	"POST /exec/{id}/start", "POST /exec/{id}/resize", "POST /auth", "POST /session", "POST /grpc",
 }

@@ -3,7 +3,9 @@ package daemonclient
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strconv"
 
@@ -108,4 +110,18 @@ func Transfer(
 	ctx context.Context, cl client.APIClient, r api.Route, name string, req api.TransferRequest,
 ) (api.TransferPlans, error) {
 	return call[api.TransferPlans](ctx, cl, r.Method(), r.Path(name), req, "request")
+}
+
+// FindCompose returns what the nodes have of a stack's project under Docker Compose.
+func FindCompose(ctx context.Context, cl client.APIClient, stack string, q api.ComposeQuery) (
+	api.ComposeResponse, error,
+) {
+	return call[api.ComposeResponse](ctx, cl, api.FindCompose.Method(), api.FindCompose.URL(nil, stack), q, "")
+}
+
+// LacksRoute reports whether an error may come from a daemon that is too old for the request. Such a daemon denies the
+// request to a deploy key.
+func LacksRoute(err error) bool {
+	refusal, ok := errors.AsType[*RefusalError](err)
+	return ok && (refusal.Status == http.StatusNotFound || refusal.Status == http.StatusForbidden)
 }

@@ -1,9 +1,10 @@
 package compose
 
 import (
+	"runtime"
+
 	model "github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/cli/cli/compose/types"
-	"runtime"
 
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
@@ -17,6 +18,8 @@ type Stack struct {
 	Config *types.Config
 	// Name is Options.Name, or else the value of the top-level key name, or else COMPOSE_PROJECT_NAME, or "".
 	Name string
+	// Project is the name that Docker Compose would choose without a flag.
+	Project string
 	// Notes are warnings about keys that are ignored or interpreted differently, sorted by file and line.
 	Notes []Note
 	// Depends has the dependencies of each service. The keys are the names of services in the files.

@@ -87,6 +87,7 @@ func (s *Stack) chooseName() {
 			inFiles = place{file: d.name, line: n.Line, path: "name", value: d.text(n)}
 		}
 	}
+	s.Project = loader.NormalizeProjectName(cmp.Or(s.env[projectName], inFiles.value, filepath.Base(s.opts.Dir)))
 	// In Compose the variable wins. That would deploy a stack of an earlier release a second time, with empty volumes.
 	s.Name = cmp.Or(s.opts.Name, inFiles.value, s.env[projectName])
 	if s.Name == "" && s.opts.NameAfterDir {

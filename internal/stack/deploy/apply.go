@@ -15,6 +15,9 @@ import (
 // apply makes the changes of a plan.
 func (d *deployment) apply(ctx context.Context, p plan) error {
 	d.release.edits.withheld = append(d.release.edits.withheld, p.withheld...)
+	if err := d.takeOver(ctx, p); err != nil {
+		return err
+	}
 	if err := d.writeObjects(ctx, p); err != nil {
 		return advisePartialDeploy(err, d.DryRun)
 	}

@@ -46,8 +46,8 @@ type Options struct {
 	ResolveImage        string
 	OverridesPullPolicy bool
 
-	Build, Force, Prune, SendAuth, SendFiles bool
-	Detach, DryRun, Quiet, RollbackOnFailure bool
+	Build, Force, Prune, SendAuth, SendFiles, TakeOver bool
+	Detach, DryRun, Quiet, RollbackOnFailure           bool
 	// Timeout limits the rollback after a failure. The context limits the deployment.
 	Timeout timeout.Limit
 }

@@ -49,6 +49,10 @@ type facts struct {
 	objects        map[objectName]storedObject
 	missingVolumes []missingMount
 
+	// underCompose has the project's containers, and composeSources where a takeover finds their data.
+	underCompose   api.ComposeResponse
+	composeSources []api.NodeSources
+
 	// fileLines says what becomes of the bind mounts, and placement has the directories that pin services.
 	fileLines []projectfiles.Line
 	placement api.StackPlacement

@@ -53,9 +53,12 @@ func (d *deployment) load(ctx context.Context, load Loader) (err error) {
 
 // gather ends at the first refusal, so that no upload or build is wasted.
 func (d *deployment) gather(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	awaitCompose := d.findCompose(ctx)
 	for _, step := range []func(context.Context) error{
-		d.readFeatures, d.readNetworks, d.readExternalObjects, d.readExternalVolumes, d.readHostPIDTasks, d.refusal,
-		d.placeFiles, d.buildImages, d.findPushed, d.checkWithLeader, d.checkImages, d.refusal,
+		d.readFeatures, d.readNetworks, d.readExternalObjects, d.readExternalVolumes, d.readHostPIDTasks, awaitCompose,
+		d.refusal, d.placeFiles, d.buildImages, d.findPushed, d.checkWithLeader, d.checkImages, d.refusal,
 	} {
 		if err := step(ctx); advice.ManagersTimedOut(err) {
 			return advice.Add(err, "%s Run 'miniswarm doctor', then deploy again.", d.leftBehind())

@@ -22,7 +22,7 @@ func (p *planner) checkNetworks() {
 				p.stack.Position("networks", key, setting), key, setting, n.Name, quality))
 		}
 		switch old, exists := p.network(n.Name); {
-		case !exists:
+		case !exists, p.isLeftToTakeover(old.ID):
 		case old.Scope != "swarm":
 			p.refuse(fmt.Errorf("network with name %s already exists in the manager's Docker Engine, and is not part of "+
 				"the stack; remove it, or use another name in the Compose file", n.Name))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/image/imagepin"
+	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 )
 
 // plan is what a deployment does and says. A dry run has the same plan, and applies it to a simulated cluster.
@@ -25,6 +26,7 @@ type plan struct {
 	withheld []cluster.WithheldEdit
 
 	// The changes, in their order.
+	takeover takeover.Plan
 	removed  []swarm.Service
 	networks []network.CreateRequest
 	secrets  []contentStep[swarm.SecretSpec]
@@ -51,6 +53,7 @@ type planner struct {
 // add no refusal, so a deployment can ask before each step that is slow or leaves something behind.
 func makePlan(f *facts) plan {
 	p := &planner{facts: f}
+	p.planTakeover()
 	p.checkNetworks()
 	p.checkExternalVolumes()
 	p.checkExternalObjects()
@@ -72,6 +75,7 @@ func makePlan(f *facts) plan {
 	for _, step := range p.steps(p.waves) {
 		p.plan.services = append(p.plan.services, p.planService(step))
 	}
+	p.keepComposeImages()
 
 	p.noteHostPID()
 	p.noteOldEngine()

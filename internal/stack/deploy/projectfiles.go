@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"path"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -16,7 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/base/localpath"
 	"github.com/miniswarm/miniswarm/internal/image/imagepush"
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 )
@@ -28,7 +25,7 @@ import (
 // placeFiles decides what becomes of the bind mounts, sends the project files, and changes the specs to match.
 func (d *deployment) placeFiles(ctx context.Context) error {
 	project := &projectfiles.Project{
-		Stack: d.name, Dir: path.Clean(localpath.ForNode(runtime.GOOS, d.stack.Dir())), Services: d.specs.Services,
+		Stack: d.name, Dir: d.projectDir(), Services: d.specs.Services,
 		Deployed: d.deployed, SendAlways: d.SendFiles, Prunes: d.Prune,
 	}
 	written := func(service string, m mount.Mount) (relative, mayCreate bool) {
@@ -75,10 +72,15 @@ func (d *deployment) placeFiles(ctx context.Context) error {
 		plan.HoldBackEdits(nodes)
 	}
 	d.fileLines = plan.Lines()
+	uploads := plan.Archives()
+	d.placement = plan.Placement()
+	d.release.edits.edited, d.release.edits.withheld = plan.Edited(), plan.Withheld()
+	d.release.edits.services, d.release.edits.directories = plan.Seeded()
+	plan.Apply(ids)
 	if err := d.refusal(ctx); err != nil {
 		return err
 	}
-	for _, source := range plan.Archives() {
+	for _, source := range uploads {
 		if d.DryRun {
 			break
 		}
@@ -86,10 +88,6 @@ func (d *deployment) placeFiles(ctx context.Context) error {
 			return fmt.Errorf("cannot send %s to the cluster: %w", source, err)
 		}
 	}
-	d.placement = plan.Placement()
-	d.release.edits.edited, d.release.edits.withheld = plan.Edited(), plan.Withheld()
-	d.release.edits.services, d.release.edits.directories = plan.Seeded()
-	plan.Apply(ids)
 	return nil
 }
 

@@ -123,6 +123,11 @@ func (s *Store) BeforeStart(ctx context.Context, t *cluster.Task, have container
 		if m.legacyDir != "" {
 			return fmt.Errorf("the container lacks volume %s: %w", m.name, cerrdefs.ErrNotFound)
 		}
+		if borrowed, err := s.volume(m.name).borrow(ctx, m, containers); err != nil {
+			return fmt.Errorf("mount %s: %w", m.target, err)
+		} else if borrowed {
+			s.Started(t, have) // the leader must learn where the data is, even if the start fails
+		}
 		if err := s.volume(m.name).start(ctx, m, have.ID, containers); err != nil {
 			return fmt.Errorf("mount %s: %w", m.target, err)
 		}

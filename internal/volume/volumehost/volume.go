@@ -172,8 +172,10 @@ func (h *Host) users(ctx context.Context, volumes ...volume) (users []user, err 
 
 func (v volume) mountedBy(m container.MountPoint) bool {
 	if m.Type == mount.TypeVolume {
-		isAdopted := v.dir == filepath.Join(v.mountpoint, "../..", m.Name, "_data") // see replicastore.Directory
-		return m.Name == v.name || isAdopted
+		dir := filepath.Join(v.mountpoint, "../..", m.Name, "_data") // a list of containers may lack m.Source
+		isAdopted := v.dir == dir                                    // see replicastore.Directory
+		borrower, isLent := replicastore.BorrowerOf(dir)
+		return m.Name == v.name || isAdopted || isLent && borrower == v.name
 	}
 	return v.dir != "" && (within(m.Source, v.dir) || within(m.Source, resolved(v.dir)))
 }

@@ -145,8 +145,8 @@ func adaptStack(rc *recordingCLI, cmd *cobra.Command) {
 			stack.DefaultToProject(rc, sub) // last, because the others need the name
 		case "rm":
 			describeFailedRemovals(rc, sub)
-			reportKeptVolumes(rc, sub)
 			adaptRemove(rc, sub, waitForStacks)
+			reportKeptVolumes(rc, sub)
 		}
 	}
 }

@@ -102,6 +102,8 @@ type recordingClient struct {
 	showOneOffs bool
 	// networkErrs are the errors of NetworkRemove.
 	networkErrs []error
+	// returnedVolumes are the replica volumes whose data is back with Docker Compose.
+	returnedVolumes []string
 	// nodeSpecs are the specs of the nodes that a command has read, by id. See NodeUpdate.
 	nodeSpecs map[string]json.RawMessage
 	// inspected has an inspectedService for each service that a command has read, by id.

@@ -151,7 +151,8 @@ func waitForServices(ctx context.Context, cl *recordingClient, ids []string) err
 	return nil
 }
 
-// waitForStacks waits until the tasks of removed stacks have ended and their networks are gone.
+// waitForStacks waits until the tasks of removed stacks have ended and their networks are gone. Docker Compose then
+// gets back the anonymous volumes that were taken over from it.
 func waitForStacks(ctx context.Context, cl *recordingClient, names []string) error {
 	for _, name := range names {
 		label := convert.LabelNamespace + "=" + name
@@ -170,6 +171,11 @@ func waitForStacks(ctx context.Context, cl *recordingClient, names []string) err
 		if err != nil {
 			return err
 		}
+		returned, err := daemonclient.Read[[]string](ctx, cl, api.ReturnVolumes, nil, name)
+		if err != nil && !daemonclient.LacksRoute(err) {
+			return fmt.Errorf("cannot finish the removal of stack %s: %w", name, err)
+		}
+		cl.returnedVolumes = append(cl.returnedVolumes, returned...)
 	}
 	return nil
 }
@@ -185,6 +191,10 @@ func reportKeptVolumes(rc *recordingCLI, cmd *cobra.Command) {
 		}
 		before, _ := list()
 		err := run(cmd, args)
+		if returned := rc.recorder().returnedVolumes; len(returned) > 0 {
+			fmt.Fprintf(rc.Err(), "Anonymous volumes were returned to Docker Compose: %s.\n", firstFew(returned))
+			before = slices.DeleteFunc(before, func(e volumelist.Entry) bool { return slices.Contains(returned, e.Name) })
+		}
 		if len(before) == 0 {
 			return err
 		}

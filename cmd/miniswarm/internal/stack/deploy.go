@@ -55,6 +55,8 @@ func DeployCommand(dc CLI) *cobra.Command {
 	f.BoolVar(&opts.Force, "force", false, "Deploy even if the files appear to belong to a different project")
 	f.BoolVar(&opts.SendFiles, "send-files", false,
 		"Upload the project's files and read-only directories even if they exist on the nodes")
+	f.BoolVar(&opts.TakeOver, "take-over", false,
+		"Stop the project's Docker Compose containers, and start the stack on their data")
 	f.StringVar(&opts.ResolveImage, "resolve-image", "always",
 		`Query the registry to resolve image digest and supported platforms ("always", "changed", "never")`)
 	f.BoolVarP(&opts.Detach, "detach", "d", false,

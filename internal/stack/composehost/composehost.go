@@ -1,0 +1,52 @@
+// Package composehost is a node's side of a takeover: it finds and stops the containers of a Docker Compose project.
+// Package takeover makes the decisions.
+package composehost
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/stack/takeover"
+	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
+)
+
+const maxRequest = 4 << 20
+
+// Host serves the leader's requests.
+type Host struct {
+	Engine   docker.CopyEngine
+	Replicas *replicastore.Store
+}
+
+// AddRoutes adds the node's routes.
+func (h Host) AddRoutes(mux *http.ServeMux) {
+	mux.Handle("POST "+takeover.PathFind, serve(h.find))
+	mux.Handle("POST "+takeover.PathStop, serve(func(ctx context.Context, req api.TakeOverRequest) (any, error) {
+		return nil, h.stop(ctx, req)
+	}))
+	mux.Handle("POST "+takeover.PathReturn, serve(h.goBack))
+}
+
+func serve[Request, Response any](f func(context.Context, Request) (Response, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var req Request
+		if err := json.NewDecoder(io.LimitReader(r.Body, maxRequest)).Decode(&req); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		switch response, err := f(r.Context(), req); {
+		case errors.Is(err, docker.ErrUnavailable):
+			http.Error(w, err.Error(), http.StatusBadGateway)
+		case err != nil:
+			http.Error(w, err.Error(), http.StatusConflict)
+		default:
+			httpapi.WriteJSON(w, http.StatusOK, response)
+		}
+	}
+}

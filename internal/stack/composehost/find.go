@@ -1,0 +1,145 @@
+package composehost
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// Compose's labels. It also puts the first two on the images that it builds, from which any container inherits them.
+const (
+	labelProject = "com.docker.compose.project"
+	labelService = "com.docker.compose.service"
+	labelOneOff  = "com.docker.compose.oneoff"
+	labelNumber  = "com.docker.compose.container-number"
+	labelDir     = "com.docker.compose.project.working_dir"
+	labelFiles   = "com.docker.compose.project.config_files"
+)
+
+// anonymousName also works before Docker Engine 23, which gives such volumes no label.
+var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// projectOf returns "" unless Compose has created the container.
+func projectOf(c container.Summary) string {
+	if c.Labels[labelOneOff] == "" || c.Labels[docker.LabelTaskID] != "" {
+		return ""
+	}
+	return c.Labels[labelProject]
+}
+
+func (h Host) find(ctx context.Context, q api.ComposeQuery) (found []api.ComposeProject, err error) {
+	all, err := h.Engine.ContainersWith(ctx, labelOneOff)
+	if err != nil {
+		return nil, fmt.Errorf("list containers: %w", err)
+	}
+	slices.SortFunc(all, func(a, b container.Summary) int {
+		return scheduler.CompareNames(a.Labels[labelNumber], b.Labels[labelNumber])
+	})
+	members, names := make(map[string][]container.Summary), q.Names
+	for _, c := range all {
+		members[projectOf(c)] = append(members[projectOf(c)], c)
+		if q.Dir != "" && c.Labels[labelDir] == q.Dir {
+			names = append(names, projectOf(c))
+		}
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if name == "" {
+			continue
+		}
+		p := api.ComposeProject{Name: name}
+		for _, c := range members[name] {
+			described, err := h.describe(ctx, c)
+			if cerrdefs.IsNotFound(err) {
+				continue
+			} else if err != nil {
+				return nil, fmt.Errorf("inspect container %.12s: %w", c.ID, err)
+			}
+			if q.TakeOver {
+				described.Digests, _ = h.Engine.ImageDigests(ctx, c.ImageID) // the image may have been removed
+			}
+			p.Containers = append(p.Containers, described)
+			p.Dir, p.Files = c.Labels[labelDir], strings.Split(c.Labels[labelFiles], ",")
+		}
+		if p.Networks, err = h.networksOf(ctx, name); err != nil {
+			return nil, fmt.Errorf("list networks: %w", err)
+		}
+		if len(p.Containers)+len(p.Networks) > 0 {
+			found = append(found, p)
+		}
+	}
+	return found, nil
+}
+
+func (h Host) describe(ctx context.Context, c container.Summary) (api.ComposeContainer, error) {
+	have, err := h.Engine.Inspect(ctx, c.ID)
+	if err != nil {
+		return api.ComposeContainer{}, err
+	}
+	out := api.ComposeContainer{
+		ID: c.ID, Name: path.Base(have.Name), Service: c.Labels[labelService], Image: have.Config.Image,
+		Running: have.State.Running, StartsAtBoot: have.HostConfig.RestartPolicy.IsAlways(),
+		OneOff: c.Labels[labelOneOff] == "True" || have.HostConfig.AutoRemove,
+	}
+	for _, m := range have.Mounts {
+		described := api.ComposeMount{Source: m.Name, Target: path.Clean(m.Destination), ReadOnly: !m.RW}
+		switch {
+		case m.Type == mount.TypeBind:
+			described.Source = path.Clean(m.Source)
+		case m.Type != mount.TypeVolume:
+			continue
+		case anonymousName.MatchString(m.Name):
+			described.Anonymous, described.Empty = true, replicastore.IsEmpty(m.Source)
+			_, described.Lent = replicastore.BorrowerOf(m.Source)
+		}
+		out.Mounts = append(out.Mounts, described)
+	}
+	slices.SortFunc(out.Mounts, func(a, b api.ComposeMount) int { return strings.Compare(a.Target, b.Target) })
+	for _, p := range c.Ports {
+		address, _ := cluster.ParseHostAddress(p.IP) // an invalid one stands for all
+		port := swarm.PortConfig{PublishedPort: uint32(p.PublicPort), Protocol: swarm.PortConfigProtocol(p.Type)}
+		out.Ports = append(out.Ports, cluster.WithHostAddress(port, address))
+	}
+	return out, nil
+}
+
+func (h Host) networksOf(ctx context.Context, project string) (networks []api.ComposeNetwork, err error) {
+	own, err := h.Engine.Networks(ctx, labelProject, project)
+	if err != nil || len(own) == 0 {
+		return nil, err
+	}
+	all, err := h.Engine.AllContainers(ctx) // a stopped guest could not start again either
+	for _, n := range own {
+		described := api.ComposeNetwork{ID: n.ID, Name: n.Name}
+		for _, c := range all {
+			if projectOf(c) != project && slices.Contains(networkNames(c), n.Name) {
+				described.Guests = append(described.Guests, path.Base(cmp.Or(append(c.Names, c.ID)...)))
+			}
+		}
+		networks = append(networks, described)
+	}
+	return networks, err
+}
+
+func networkNames(c container.Summary) []string {
+	if c.NetworkSettings == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(c.NetworkSettings.Networks))
+}

@@ -1,0 +1,68 @@
+package composehost
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+)
+
+// stop performs the steps of a takeover. Each may be repeated.
+func (h Host) stop(ctx context.Context, req api.TakeOverRequest) error {
+	found, err := h.find(ctx, api.ComposeQuery{Names: []string{req.Project}})
+	if err != nil {
+		return err
+	}
+	if len(found) == 0 || !isAsPlanned(found[0], req) {
+		return errors.New("the project has changed since the deployment began, so nothing was stopped")
+	}
+	for _, l := range req.Loans {
+		if err := h.Replicas.Lend(ctx, l); err != nil {
+			return fmt.Errorf("pass on the anonymous volume at %s to %s: %w", l.Target, l.Service, err)
+		}
+	}
+	for _, id := range slices.Concat(req.Stop...) {
+		if err := h.Engine.DisableRestart(ctx, id); err != nil {
+			return fmt.Errorf("turn off the restart policy of container %.12s: %w", id, err)
+		}
+	}
+	for _, group := range req.Stop {
+		var g errgroup.Group
+		for _, id := range group {
+			g.Go(func() error { return h.Engine.Stop(ctx, id, nil) })
+		}
+		if err := g.Wait(); err != nil {
+			return fmt.Errorf("stop containers: %w", err)
+		}
+	}
+	for _, n := range found[0].Networks {
+		if err := h.Engine.RemoveNetwork(ctx, n.ID); err != nil {
+			return fmt.Errorf("remove network %s: %w", n.Name, err)
+		}
+	}
+	return nil
+}
+
+// isAsPlanned reports whether the request covers exactly this project. Builds and pulls may have taken minutes.
+func isAsPlanned(p api.ComposeProject, req api.TakeOverRequest) bool {
+	var ids []string
+	isAnonymous := make(map[string]bool)
+	for _, c := range p.Containers {
+		if c.Running || !c.OneOff {
+			ids = append(ids, c.ID)
+		}
+		for _, m := range c.Mounts {
+			isAnonymous[m.Source] = m.Anonymous
+		}
+	}
+	planned := slices.Concat(req.Stop...)
+	slices.Sort(ids)
+	slices.Sort(planned)
+	hasGuests := slices.ContainsFunc(p.Networks, func(n api.ComposeNetwork) bool { return len(n.Guests) > 0 })
+	lendsOther := slices.ContainsFunc(req.Loans, func(l api.VolumeLoan) bool { return !isAnonymous[l.Volume] })
+	return slices.Equal(ids, planned) && !hasGuests && !lendsOther
+}

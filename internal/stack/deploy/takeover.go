@@ -1,0 +1,167 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"path"
+	"runtime"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/base/localpath"
+	"github.com/miniswarm/miniswarm/internal/image/imagebuild"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
+	"github.com/miniswarm/miniswarm/internal/stack/takeover"
+)
+
+// This file connects a deployment to package takeover, which decides what to do if the project runs under Compose.
+
+// findCompose asks for the project in the background, until ctx ends. await adds the response to the facts.
+func (d *deployment) findCompose(ctx context.Context) (await func(context.Context) error) {
+	q := api.ComposeQuery{Names: []string{d.name, d.stack.Project}, Dir: d.projectDir(), TakeOver: d.TakeOver}
+	var found api.ComposeResponse
+	var g errgroup.Group
+	cl := d.env.Client()
+	g.Go(func() (err error) {
+		found, err = daemonclient.FindCompose(ctx, cl, d.name, q)
+		return err
+	})
+	return func(ctx context.Context) error {
+		switch err := g.Wait(); {
+		case d.TakeOver && hasStatus(err, http.StatusNotFound):
+			return errors.New("--take-over needs miniswarm 0.8 or later on all nodes; upgrade them")
+		case d.TakeOver && err != nil:
+			return advice.FailedRead(err)
+		case err != nil && !daemonclient.LacksRoute(err):
+			return fmt.Errorf("cannot check whether the project runs under Docker Compose: %w", advice.FailedRead(err))
+		}
+		if d.underCompose = found; !d.TakeOver {
+			return nil
+		}
+		sources, err := daemonclient.BindSources(ctx, cl, d.takeoverFacts().Question())
+		if err != nil {
+			return fmt.Errorf("cannot ask the nodes for the project's data: %w", advice.FailedRead(err))
+		}
+		d.composeSources = sources.Nodes
+		return nil
+	}
+}
+
+// projectDir returns the project's directory, written as on a node.
+func (f *facts) projectDir() string {
+	return path.Clean(localpath.ForNode(runtime.GOOS, f.stack.Dir()))
+}
+
+func (f *facts) takeoverFacts() takeover.Facts {
+	t := takeover.Facts{
+		Requested: f.TakeOver, Stack: f.name, Dir: f.projectDir(), Waves: f.waves,
+		Services: make(map[string]takeover.Service), ComposeResponse: f.underCompose, Nodes: f.composeSources,
+	}
+	for _, spec := range f.specs.Services {
+		_, isDeployed := f.deployed[spec.Name]
+		t.Services[f.key(spec.Name)] = takeover.Service{ServiceSpec: spec, IsDeployed: isDeployed}
+	}
+	for _, n := range f.specs.Networks {
+		t.Networks = append(t.Networks, n.Name)
+	}
+	return t
+}
+
+func (p *planner) planTakeover() {
+	p.plan.takeover = takeover.Decide(p.takeoverFacts())
+	p.plan.refusals = append(p.plan.refusals, p.plan.takeover.Refusals...)
+	p.plan.warnings = append(p.plan.warnings, p.plan.takeover.Warnings...)
+}
+
+// isLeftToTakeover reports whether the takeover removes a network of the manager's engine, or has a better refusal.
+func (p *planner) isLeftToTakeover(networkID string) bool {
+	t, isIt := p.plan.takeover, func(n api.ComposeNetwork) bool { return n.ID == networkID }
+	return len(t.Refusals) > 0 || t.Project != nil && slices.ContainsFunc(t.Project.Networks, isIt)
+}
+
+// composeDigests returns the digests of the image that a new service has under Compose, if its name is the same.
+func (f *facts) composeDigests(project *api.ComposeProject, step deployStep) (digests []string) {
+	image := step.spec.TaskTemplate.ContainerSpec.Image
+	if project == nil || step.old.ID != "" || strings.Contains(image, "@") {
+		return nil
+	}
+	for _, c := range project.Containers {
+		isPredecessor := c.Service == f.key(step.spec.Name) && c.Image == image && !c.OneOff
+		for _, ref := range c.Digests {
+			if _, digest, _ := strings.Cut(ref, "@"); isPredecessor && repository(ref) == repository(image) {
+				digests = append(digests, digest)
+			}
+		}
+	}
+	return digests
+}
+
+// keepComposeImages applies pull_policy as if Compose had made the last deployment, so that no database is upgraded.
+func (p *planner) keepComposeImages() {
+	for i, step := range p.plan.services {
+		digests := p.composeDigests(p.plan.takeover.Project, step)
+		if len(digests) > 0 && p.pullPolicy(step.spec.Name) != compose.PullAlways {
+			c := *step.spec.TaskTemplate.ContainerSpec
+			c.Image = withDigest(c.Image, digests[0])
+			p.plan.services[i].spec.TaskTemplate.ContainerSpec = &c
+		}
+	}
+}
+
+func withDigest(image, digest string) string {
+	tagged, err := imagebuild.Tagged(image)
+	if err != nil { // it has a digest
+		return image
+	}
+	return tagged + "@" + digest
+}
+
+// takeOver stops the project. It prints the way back first, because the command may be killed at any time.
+func (d *deployment) takeOver(ctx context.Context, p plan) error {
+	project, req := p.takeover.Project, p.takeover.Steps
+	if project == nil {
+		return nil
+	}
+	for _, step := range p.services {
+		i := slices.IndexFunc(req.Pulls, func(pull api.TakeOverPull) bool { return pull.Service == step.spec.Name })
+		if i >= 0 && !step.releasesPorts {
+			req.Pulls[i].Image = d.imageToPull(ctx, project, step)
+			req.Pulls[i].Auth = d.login(req.Pulls[i].Image)
+		}
+	}
+	if d.DryRun {
+		fmt.Fprintf(d.env.Err(), "Would take over %s: stop its containers and remove its networks\n",
+			takeover.Title(*project))
+		return nil
+	}
+	fmt.Fprintf(d.env.Err(), "Taking over %s\n%s\n", takeover.Title(*project), takeover.WayBack(d.name, *project))
+	if _, err := daemonclient.Do(ctx, d.env.Client(), http.MethodPost, api.TakeOver.URL(nil, d.name), req); err != nil {
+		return fmt.Errorf("cannot take over: %w", err)
+	}
+	return nil
+}
+
+// imageToPull adds the digest that the service will get. Pulling the tag would change what Compose returns to.
+func (d *deployment) imageToPull(ctx context.Context, project *api.ComposeProject, step deployStep) string {
+	image := step.spec.TaskTemplate.ContainerSpec.Image
+	if !step.resolvesImage || strings.Contains(image, "@") {
+		return image
+	}
+	found, err := d.env.Client().DistributionInspect(ctx, image, d.login(image))
+	if err != nil { // only the node may have it
+		return image
+	}
+	digest := found.Descriptor.Digest.String()
+	if had := d.composeDigests(project, step); len(had) > 0 && !slices.Contains(had, digest) {
+		fmt.Fprintf(d.env.Err(), "Warning: %s gets another version of %s than it has under Compose; "+
+			"'pull_policy: missing' prevents that.\n", step.spec.Name, image)
+	}
+	return withDigest(image, digest)
+}

@@ -1,0 +1,171 @@
+package takeover
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
+)
+
+// Facts are the input of [Decide].
+type Facts struct {
+	// Requested is --take-over.
+	Requested  bool
+	Stack, Dir string
+	// Services are by their keys in the Compose file, and Waves has those in the order of depends_on.
+	Services map[string]Service
+	Waves    [][]string
+	// Networks are those that the stack creates.
+	Networks []string
+	api.ComposeResponse
+	// Nodes is the response to [Facts.Question]. Only a takeover needs it.
+	Nodes []api.NodeSources
+}
+
+// Service is a service of the stack, as it is about to be deployed.
+type Service struct {
+	swarm.ServiceSpec
+	IsDeployed bool
+}
+
+// Plan is the result of [Decide].
+type Plan struct {
+	Refusals []error
+	Warnings []string
+	// Project is nil unless it is to be taken over. The pulls of its Steps still lack their images.
+	Project *api.ComposeProject
+	Steps   api.TakeOverRequest
+}
+
+// decider is one call of [Decide].
+type decider struct {
+	Facts
+	Plan
+}
+
+// Decide says whether the stack may be deployed, and what must be done to the project first.
+func Decide(f Facts) Plan {
+	d := &decider{Facts: f}
+	same := slices.DeleteFunc(slices.Clone(f.Projects), func(p api.ComposeProject) bool { return !f.isSameProject(p) })
+	inTheWay := slices.DeleteFunc(slices.Clone(same), func(p api.ComposeProject) bool { return len(f.conflicts(p)) == 0 })
+	if len(inTheWay) > 0 {
+		same = inTheWay
+	}
+	isSilent := func(n api.NodeSources) bool { return n.Silent || slices.Contains(f.Unreachable, n.Name) }
+	silent := slices.IndexFunc(f.Nodes, isSilent)
+	switch {
+	case !f.Requested:
+		for _, p := range inTheWay {
+			d.refuseWithoutFlag(p)
+		}
+	case len(same) > 1:
+		d.refuse("both %s and %s match the stack; remove one with 'docker compose down'", Title(same[0]), Title(same[1]))
+	case len(same) == 1:
+		d.takeOver(same[0])
+	case f.isDeployed():
+	case silent >= 0:
+		d.refuse("the project was not found, but %s is unreachable; deploy when it is back", f.Nodes[silent].Name)
+	default:
+		d.warn("nothing is taken over, because no node has containers of Docker Compose project %s", f.Stack)
+	}
+	if len(f.Unreachable) > 0 {
+		d.warn("cannot check whether the project runs under Docker Compose on %s; see 'miniswarm doctor'",
+			strings.Join(f.Unreachable, ", "))
+	}
+	return d.Plan
+}
+
+func (d *decider) refuseWithoutFlag(p api.ComposeProject) {
+	state := "is stopped, but still has"
+	if isRunning(p) {
+		state = "is running, and uses"
+	}
+	err := fmt.Errorf("%s %s %s", Title(p), state, strings.Join(d.conflicts(p), ", "))
+	d.Refusals = append(d.Refusals, advice.Add(err, "To replace it with the stack and keep its data, add --take-over."))
+}
+
+func (d *decider) takeOver(p api.ComposeProject) {
+	d.Project, d.Steps = &p, api.TakeOverRequest{NodeID: p.NodeID, Project: p.Name}
+	for _, n := range p.Networks {
+		if len(n.Guests) > 0 {
+			d.refuse("network %s is also used by %s; run 'docker network disconnect %[1]s CONTAINER' on %[3]s first",
+				n.Name, strings.Join(n.Guests, ", "), p.Node)
+		}
+	}
+	d.Steps.Stop = make([][]string, len(d.Waves)+1)
+	replicas := make(map[string][]api.ComposeContainer)
+	for _, c := range p.Containers {
+		wave := slices.IndexFunc(d.Waves, func(keys []string) bool { return slices.Contains(keys, c.Service) })
+		switch {
+		case c.OneOff && c.Running: // with --rm, a stop would delete it
+			d.refuse("the one-off container %s is running; wait for it to exit, or stop it", c.Name)
+		case c.OneOff:
+		case wave < 0 && c.Running:
+			d.refuse("container %s is running, but the stack has no service %s; add its file or profile, or stop it",
+				c.Name, c.Service)
+		default:
+			d.Steps.Stop[wave+1] = append(d.Steps.Stop[wave+1], c.ID)
+			replicas[c.Service] = append(replicas[c.Service], c)
+		}
+	}
+	slices.Reverse(d.Steps.Stop)
+	for _, key := range slices.Sorted(maps.Keys(d.Services)) {
+		d.planService(d.Services[key], replicas[key])
+	}
+}
+
+// isDeployed reports whether the cluster has any of the services.
+func (f Facts) isDeployed() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(f.Services)), func(s Service) bool { return s.IsDeployed })
+}
+
+// isNew reports whether the deployment creates the service that replaces a container.
+func (f Facts) isNew(c api.ComposeContainer) bool {
+	s, isInStack := f.Services[c.Service]
+	return isInStack && !s.IsDeployed && !c.OneOff
+}
+
+func (d *decider) refuse(format string, args ...any) {
+	err := fmt.Errorf("cannot take over: "+format, args...)
+	if !slices.ContainsFunc(d.Refusals, func(e error) bool { return e.Error() == err.Error() }) { // as for each replica
+		d.Refusals = append(d.Refusals, err)
+	}
+}
+
+func (d *decider) warn(format string, args ...any) {
+	d.Warnings = append(d.Warnings, "Warning: "+fmt.Sprintf(format, args...)+".")
+}
+
+// Title names a project and its node. A deploy key may not know the name.
+func Title(p api.ComposeProject) string {
+	return strings.TrimSpace("Docker Compose project "+p.Name) + " on " + p.Node
+}
+
+var defaultFile = regexp.MustCompile(`^(docker-)?compose(\.override)?\.ya?ml$`)
+
+// WayBack returns the commands that undo a takeover.
+func WayBack(stack string, p api.ComposeProject) string {
+	var flags, files string
+	if p.Name != path.Base(p.Dir) {
+		flags = " -p " + p.Name
+	}
+	areDefault := true
+	for _, file := range p.Files {
+		file = strings.TrimPrefix(file, p.Dir+"/")
+		files += fmt.Sprintf(" -f %q", file)
+		areDefault = areDefault && defaultFile.MatchString(file)
+	}
+	if !areDefault {
+		flags += files
+	}
+	return fmt.Sprintf("To go back, run 'miniswarm stack rm --wait %s', then 'docker compose%s up -d --force-recreate' "+
+		"in %s on %s.", stack, flags, cmp.Or(p.Dir, "the project's directory"), p.Node)
+}

@@ -1,0 +1,12 @@
+// Package takeover decides what a deployment does about the same project under Docker Compose. It does no I/O.
+//
+//	deploy/takeover.go                     asks the leader for the project, in every deployment
+//	manager/engineapi/takeover.go          asks the nodes, and hides from a deploy key what is not its stack's
+//	composehost/find.go                    describes the containers and networks
+//	takeover/conflicts.go                  finds what the project shares with the stack
+//	takeover/decide.go, data.go            refuse, or plan the steps of --take-over
+//	composehost/stop.go                    performs them, after the leader has made the nodes pull the images
+//	internal/volume/replicastore/loans.go  moves the data of anonymous volumes to the replicas, and back
+//
+// A takeover adds nothing to the specs or to the cluster's state, so the next deployment is an ordinary one.
+package takeover

@@ -1,0 +1,16 @@
+package takeover
+
+// The routes of a node, which only the leader calls.
+const (
+	PathFind   = "/compose/find"   // api.ComposeQuery; []api.ComposeProject
+	PathStop   = "/compose/stop"   // api.TakeOverRequest
+	PathReturn = "/compose/return" // ReturnRequest; []string
+)
+
+// ReturnRequest gives anonymous volumes back to Compose, except for those of the stack's Remaining services.
+type ReturnRequest struct {
+	Stack     string
+	Remaining []string
+	// NetworkIDs are those that the cluster still has.
+	NetworkIDs []string
+}

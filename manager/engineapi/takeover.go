@@ -1,0 +1,249 @@
+package engineapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/admit"
+	"github.com/miniswarm/miniswarm/internal/access/caller"
+	"github.com/miniswarm/miniswarm/internal/access/routes"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
+	"github.com/miniswarm/miniswarm/internal/stack/takeover"
+	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
+)
+
+// This file passes the requests of a takeover from Docker Compose on to the nodes. See package takeover.
+
+const (
+	// composeTimeout limits the wait for the nodes. A deployed stack has passed the check before, and waits less.
+	composeTimeout, composeRecheckTimeout = 5 * time.Second, time.Second
+	// composeQueries is how many nodes are asked at a time.
+	composeQueries = 64
+)
+
+func findCompose(c Manager, w http.ResponseWriter, r *http.Request, q api.ComposeQuery) error {
+	snap, err := readForStack(c, r)
+	if err == nil && q.TakeOver {
+		err = checkTakeOver(snap, r)
+	}
+	if err != nil {
+		return err
+	}
+	stack, limit := r.PathValue("id"), composeTimeout
+	if !q.TakeOver && len(serviceNamesOf(snap, stack)) > 0 {
+		limit = composeRecheckTimeout
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), limit)
+	defer cancel()
+	var response api.ComposeResponse
+	for _, result := range askComposeHosts[api.ComposeProject](ctx, c, snap, takeover.PathFind, q) {
+		n := result.node
+		if result.err != nil && nodeStatus(result.err) != http.StatusNotFound {
+			response.Unreachable = append(response.Unreachable, nodename.In(snap, n.ID))
+		}
+		for _, p := range result.items {
+			if g := caller.Of(ctx).Grant; g != nil {
+				p = visibleToKey(p, stack, func(volume string) bool {
+					_, isReported := n.Volume(volume) // any other name counts as free for the key
+					return isReported && admit.HasVolume(snap, g, volume)
+				})
+			}
+			p.NodeID, p.Node, p.IsActive = n.ID, nodename.In(snap, n.ID), n.Spec.Availability == swarm.NodeAvailabilityActive
+			if len(p.Containers)+len(p.Networks) > 0 {
+				response.Projects = append(response.Projects, p)
+			}
+		}
+	}
+	slices.Sort(response.Unreachable)
+	return reply(w, http.StatusOK, response)
+}
+
+// readForStack refuses a deploy key of another stack than the one in the path.
+func readForStack(c Manager, r *http.Request) (*cluster.Snapshot, error) {
+	if g := caller.Of(r.Context()).Grant; g != nil && !slices.Contains(g.Stacks, r.PathValue("id")) {
+		return nil, routes.Refusal(g, r)
+	}
+	return c.Read(r.Context())
+}
+
+func checkTakeOver(snap *cluster.Snapshot, r *http.Request) error {
+	if restricted(r) {
+		return apierror.NotGranted.Mark(apierror.New(http.StatusForbidden,
+			"deploy keys cannot use --take-over; ask an administrator to run this deployment"))
+	}
+	for n := range snap.Nodes() {
+		if !replicadata.AreNamedOn(n) {
+			return apierror.Conflict("--take-over needs miniswarm 0.8 or later on all nodes; upgrade %s",
+				nodename.In(snap, n.ID))
+		}
+	}
+	return nil
+}
+
+// visibleToKey returns what a deploy key needs to detect a conflict. Of a project with another name than its stack,
+// that is only who uses the key's own volumes.
+func visibleToKey(p api.ComposeProject, stack string, owns func(volume string) bool) (visible api.ComposeProject) {
+	isOwn := p.Name == stack
+	if isOwn {
+		visible.Name = p.Name
+		for _, n := range p.Networks {
+			visible.Networks = append(visible.Networks, api.ComposeNetwork{Name: n.Name})
+		}
+	}
+	for _, c := range p.Containers {
+		shown := api.ComposeContainer{Service: c.Service, Running: c.Running, StartsAtBoot: c.StartsAtBoot, OneOff: c.OneOff}
+		for _, m := range c.Mounts {
+			switch {
+			case m.Anonymous && isOwn:
+				m.Source = "(anonymous)" // the name would let the key mount it
+			case m.Anonymous, path.IsAbs(m.Source), !owns(m.Source):
+				continue
+			}
+			shown.Mounts = append(shown.Mounts, m)
+		}
+		if isOwn {
+			shown.Ports = c.Ports
+		}
+		if isOwn || len(shown.Mounts) > 0 {
+			visible.Containers = append(visible.Containers, shown)
+		}
+	}
+	return visible
+}
+
+func takeOver(c Manager, w http.ResponseWriter, r *http.Request, req api.TakeOverRequest) error {
+	ctx, stack := r.Context(), r.PathValue("id")
+	snap, err := c.Read(ctx)
+	if err != nil {
+		return err
+	}
+	var pulls []imagecheck.Pull
+	for _, p := range req.Pulls {
+		if stored, name := storedimages.Find(snap, p.Image); stored != nil {
+			p.Image = cluster.KeptRef(name, stored.ID)
+		}
+		for _, id := range p.NodeIDs {
+			pulls = append(pulls, imagecheck.Pull{
+				NodeID: id, NodeName: nodename.In(snap, id), Service: p.Service,
+				Image:     volumecopy.Image{Name: p.Image, Auth: p.Auth},
+				Essential: id == req.NodeID || !slices.Contains(p.NodeIDs, req.NodeID),
+			})
+		}
+	}
+	if missing := imagecheck.PullAll(ctx, c.Dial, pulls).Missing; len(missing) > 0 {
+		return apierror.Conflict("nothing was stopped, because %s", strings.Join(missing, "; "))
+	}
+	if snap, err = c.Read(ctx); err != nil { // the pulls may have taken minutes
+		return err
+	}
+	req.Pulls = nil
+	// A service that was removed since an earlier takeover may still have the newest data.
+	earlier := returnRequest(snap, stack)
+	if _, err = nodecall.Ask[any](ctx, c.Dial, req.NodeID, http.MethodPost, takeover.PathReturn, earlier); err == nil {
+		_, err = nodecall.Ask[any](ctx, c.Dial, req.NodeID, http.MethodPost, takeover.PathStop, req)
+	}
+	if err != nil {
+		return nodeFailure(snap, req.NodeID, err)
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// returnVolumes skips unreachable nodes. Compose cannot start there until the request is repeated.
+func returnVolumes(c Manager, w http.ResponseWriter, r *http.Request) error {
+	snap, err := readForStack(c, r)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), composeTimeout)
+	defer cancel()
+	req := returnRequest(snap, r.PathValue("id"))
+	returned := []string{}
+	for _, result := range askComposeHosts[string](ctx, c, snap, takeover.PathReturn, req) {
+		if nodeStatus(result.err) == http.StatusConflict {
+			return nodeFailure(snap, result.node.ID, result.err)
+		}
+		for _, name := range result.items {
+			if now := snap.Volume(name).Follow(result.node.ID); now != result.node.ID {
+				return apierror.Conflict("Docker Compose has got back outdated data, because volume %s has moved to %s; "+
+					"save that with 'miniswarm volume export' before it expires", name, nodename.In(snap, now))
+			}
+		}
+		returned = append(returned, result.items...)
+	}
+	return reply(w, http.StatusOK, returned)
+}
+
+func returnRequest(snap *cluster.Snapshot, stack string) takeover.ReturnRequest {
+	req := takeover.ReturnRequest{Stack: stack, Remaining: serviceNamesOf(snap, stack)}
+	for n := range snap.Networks() {
+		req.NetworkIDs = append(req.NetworkIDs, n.ID)
+	}
+	return req
+}
+
+type composeResult[T any] struct {
+	node  *cluster.Node
+	items []T
+	err   error
+}
+
+// askComposeHosts sends a request to all nodes that are up and new enough.
+func askComposeHosts[T any](
+	ctx context.Context, c Manager, snap *cluster.Snapshot, route string, req any,
+) (all []*composeResult[T]) {
+	var g errgroup.Group
+	g.SetLimit(composeQueries)
+	for n := range snap.Nodes() {
+		if n.Status.State != swarm.NodeStateReady || n.EngineGone() || !replicadata.AreNamedOn(n) {
+			continue
+		}
+		result := &composeResult[T]{node: n}
+		all = append(all, result)
+		g.Go(func() error {
+			result.items, result.err = nodecall.Ask[[]T](ctx, c.Dial, n.ID, http.MethodPost, route, req)
+			return nil
+		})
+	}
+	_ = g.Wait() // no function returns an error
+	return all
+}
+
+// nodeStatus returns the status of a node's refusal, and 0 for other errors.
+func nodeStatus(err error) int {
+	if refusal, ok := errors.AsType[*nodecall.StatusError](err); ok {
+		return refusal.Code
+	}
+	return 0
+}
+
+func nodeFailure(snap *cluster.Snapshot, node string, err error) error {
+	if refusal, ok := errors.AsType[*nodecall.StatusError](err); ok {
+		err = errors.New(refusal.Reason)
+	}
+	return apierror.Conflict("node %s: %v", nodename.In(snap, node), err)
+}
+
+func serviceNamesOf(snap *cluster.Snapshot, stack string) (names []string) {
+	for s := range snap.Services() {
+		if admit.StackOf(s) == stack {
+			names = append(names, s.Spec.Name)
+		}
+	}
+	return names
+}
