@@ -48,7 +48,8 @@ func TestReleasesAreComparedWithTheLastGoodOne(t *testing.T) {
 			return fmt.Sprintf("expose: [8001], environment: [LATE=%s], "+
 				"deploy: {labels: {miniswarm.update.ready-timeout: '%s'}}", late, timeout)
 		}
-		c.miniswarm(t, "vm1", deploy(t, "back", backend("0s", "5m"))...)
+		expectParts(t, c.miniswarm(t, "vm1", deploy(t, "back", backend("1s", "5m"))...), "crashes only")
+		expectParts(t, c.miniswarm(t, "vm1", deploy(t, "back", backend("0s", "5m"))...), "open port only")
 		c.failure(t, deploy(t, "back", backend("1h", "4s")), "nothing listens on port 800")
 		restartLeader(t) // no replica is left to observe
 		c.failure(t, deploy(t, "back", backend("2h", "4s")), "nothing listens on port 800")

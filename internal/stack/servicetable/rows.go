@@ -33,7 +33,7 @@ const (
 	groupNote = "kept on one node (%s). To let one start elsewhere, without its data, add to its" + optOut
 	copyNote  = "can write to a copy of your files. Add :ro to each such mount that is only read."
 	initNote  = "exited with code 0, and will not be restarted. For a long-running service, set 'restart: always'."
-	imageNote = "a dry run cannot see an image's own VOLUMEs, HEALTHCHECK and ports."
+	imageNote = "a dry run cannot see an image's own VOLUMEs, HEALTHCHECK and ports. Nodes may differ."
 )
 
 // Of returns the rows of a stack's services, by name.
@@ -128,6 +128,9 @@ func (s service) checkedBy() string {
 	}
 	isProbed := cluster.HasDomain(s.Spec.Labels) && settings.ReadyTimeoutOf(s.Spec.Labels) > 0
 	hasHealthCheck := outcome.HasHealthCheck(&s.Spec.TaskTemplate)
+	// A first replica may have been seen to open an unpublished port, but nothing has depended on that.
+	isSuccessor := func(t *cluster.Task) bool { return t.Replaces != "" }
+	awaitsPorts := outcome.HasPortOrDomain(&s.Spec) || slices.ContainsFunc(s.tasks, isSuccessor)
 	willExit := s.isSimulated && outcome.IsMigration(s.snap, s.Service)
 	switch {
 	case len(s.tasks) == 0:
@@ -144,7 +147,7 @@ func (s service) checkedBy() string {
 		return "unknown"
 	case passed(cluster.CauseChecked):
 		return "health check"
-	case passed(cluster.CauseListening):
+	case awaitsPorts && passed(cluster.CauseListening):
 		return "open port only"
 	}
 	return "crashes only"
