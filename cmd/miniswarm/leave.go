@@ -17,6 +17,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // queryTimeout limits the optional requests of leave and stop. The daemon waits less than that for its engine.
@@ -100,7 +101,11 @@ func volumesLeftBehind(containers []container.Summary) string {
 	for _, c := range containers {
 		for _, m := range c.Mounts {
 			if m.Type == mount.TypeVolume && m.Driver == "local" && !anonymousVolume.MatchString(m.Name) {
-				lines[fmt.Sprintf("  %s, used by %s\n", m.Name, c.Labels[labelServiceName])] = true
+				line := fmt.Sprintf("  %s, used by %s", m.Name, c.Labels[labelServiceName])
+				if _, expires := replicadata.Parse(m.Name); expires {
+					line += "; anonymous, so any other cluster on this machine deletes it after 7 days"
+				}
+				lines[line+"\n"] = true
 			}
 		}
 	}

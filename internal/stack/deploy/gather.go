@@ -135,13 +135,16 @@ func (d *deployment) readNetworks(ctx context.Context) (err error) {
 	return nil
 }
 
-// readTasks reads the tasks of the deployed services for which they are needed.
+// readTasks reads the tasks of the deployed services for which they are needed, and of the pruned ones.
 func (d *deployment) readTasks(ctx context.Context, needed func(swarm.ServiceSpec) bool) error {
 	var filter []string
 	for _, spec := range d.specs.Services {
 		if old, isDeployed := d.deployed[spec.Name]; isDeployed && needed(spec) {
 			filter = append(filter, "service", old.ID)
 		}
+	}
+	for _, old := range d.pruned() {
+		filter = append(filter, "service", old.ID)
 	}
 	if len(filter) == 0 {
 		return nil

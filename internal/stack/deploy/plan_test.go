@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 const shopFile = `
@@ -107,5 +108,14 @@ func TestDryRunHasTheSameRefusals(t *testing.T) {
 				t.Errorf("dry run %t: got %s and %d steps, want %q", dry, got, len(p.services), want)
 			}
 		}
+	}
+}
+
+func TestPruneNamesTheDataThatExpires(t *testing.T) {
+	f, task := shopFacts(t, t.TempDir()), swarm.Task{}
+	task.Labels = map[string]string{replicadata.LabelWritten: "/var/lib/mysql"}
+	f.tasks = map[string][]swarm.Task{"former": {{}, task}}
+	if got := fmt.Sprint(makePlan(f).warnings); !strings.Contains(got, "/var/lib/mysql is deleted 7 days") {
+		t.Errorf("got %s", got)
 	}
 }

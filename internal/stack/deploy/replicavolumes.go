@@ -46,6 +46,11 @@ func (d *deployment) readWrittenData(ctx context.Context) {
 
 // warnOfReplicaVolumes names the anonymous volumes and writable files whose data a deployment cannot simply pass on.
 func (p *planner) warnOfReplicaVolumes() {
+	for _, old := range p.plan.removed {
+		if warning := replicadata.RemovalWarning(old.Spec.Name, p.tasks[old.ID]); warning != "" {
+			p.warn("%s", warning)
+		}
+	}
 	hasOldNode := !p.leader.ImplicitData
 	for _, spec := range p.specs.Services {
 		old, isDeployed := p.deployed[spec.Name]

@@ -295,7 +295,14 @@ func (b *rollback) remove(svc *cluster.Service) {
 		}
 		b.notef("Data changes made by %s are not undone.", svc.Spec.Name)
 	} else if volumeplace.First(svc.Spec.TaskTemplate.ContainerSpec) != "" {
-		b.notef("The volumes of %s are kept; 'miniswarm volume ls' lists them.", svc.Spec.Name)
+		b.notef("The named volumes of %s are kept; 'miniswarm volume ls' lists them.", svc.Spec.Name)
+	}
+	var tasks []swarm.Task
+	for t := range b.snap.TasksOfService(svc.ID) {
+		tasks = append(tasks, t.Task)
+	}
+	if warning := replicadata.RemovalWarning(svc.Spec.Name, tasks); warning != "" {
+		b.notef("%s", warning)
 	}
 }
 

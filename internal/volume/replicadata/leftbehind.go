@@ -1,6 +1,7 @@
 package replicadata
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -95,4 +96,15 @@ func isOneOfSeveral(snap *cluster.Snapshot, s *cluster.Service, slot int) bool {
 		return t.DesiredState != swarm.TaskStateRemove || Holds(t)
 	})
 	return isScaledAway && (slot > 1 || hasSeveral(s.PreviousSpec))
+}
+
+// RemovalWarning says what becomes of the data of a service's tasks when it is removed. It is "" if they have none.
+func RemovalWarning(service string, tasks []swarm.Task) string {
+	for _, t := range tasks {
+		if paths := t.Labels[LabelWritten]; paths != "" {
+			return fmt.Sprintf("What %s wrote to %s is deleted 7 days after the service's removal, and a new deployment "+
+				"starts without it. 'miniswarm doctor' then says how to keep it.", service, paths)
+		}
+	}
+	return ""
 }

@@ -8,10 +8,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/volume"
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 func TestWhatTheNextTaskGets(t *testing.T) {
@@ -282,4 +285,23 @@ func TestADaemonWithoutAccessToVolumesStartsTasks(t *testing.T) {
 	n.write(n.dir, "-volumes")
 	n.start("a", "a=1")
 	n.expect(n.dirOf(n.tasks[0].FullName()), "a=1")
+}
+
+func TestRollbackKeepsTheOverwrittenFile(t *testing.T) {
+	n := newNode(t, "/app.conf")
+	run := func(task, shipped, written string) {
+		n.start(task, "content="+shipped)
+		n.write(n.data(), "content="+written)
+		n.end(task)
+	}
+	run("a", "1", "settings")
+	run("b", "2", "defaults")
+	run("c", "1", "later")
+	n.expect(n.previous("b"), "content=settings")
+
+	longAgo := time.Now().Add(-replicadata.Retention - time.Hour)
+	n.must(os.Chtimes(filepath.Join(n.previous("b"), "..", digestFile), longAgo, longAgo))
+	run("d", "2", "last")
+	n.expect(n.previous("b"), "")
+	n.expect(n.previous("c"), "content=defaults")
 }

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -160,7 +161,7 @@ func (v *replicaVolume) move(ctx context.Context, from, to string) error {
 	return safefile.SyncDir(filepath.Dir(to))
 }
 
-// retire takes a directory out of use. With keep, it becomes the volume's only previous version, named after the task
+// retire takes a directory out of use. With keep, it becomes the volume's previous version, named after the task
 // that has replaced it. Otherwise it is deleted in the background.
 func (v *replicaVolume) retire(ctx context.Context, r record, dir, taskID string, keep bool) error {
 	defer v.wake.Send()
@@ -173,7 +174,11 @@ func (v *replicaVolume) retire(ctx context.Context, r record, dir, taskID string
 	cfg, next := v.store.cfg, replicadata.PreviousName(v.name, taskID)
 	older, _ := fs.Glob(os.DirFS(v.store.root), replicadata.PreviousName(v.name, "*")) // the pattern is valid
 	for _, name := range older {
-		if name == next || isAsRetired(ctx, filepath.Join(v.store.root, name)) {
+		home := filepath.Join(v.store.root, name)
+		// A rollback overwrites a file again within seconds, and only the first version has the user's settings.
+		isRecentFile := exists(v.path(mountedFile)) && retiredSince(home, time.Now().Add(-replicadata.Retention))
+		isReplaced := !isRecentFile && isAsRetired(ctx, home)
+		if name == next || isReplaced {
 			_ = cfg.Exclusively(ctx, name, func() error { return cfg.Engine.DeleteVolume(ctx, name) }) // one in use stays
 		}
 	}
@@ -189,6 +194,11 @@ func (v *replicaVolume) retire(ctx context.Context, r record, dir, taskID string
 		_ = os.WriteFile(filepath.Join(v.store.root, next, digestFile), []byte(files.digest()), 0o600)
 	}
 	return safefile.SyncDir(v.store.root)
+}
+
+func retiredSince(home string, t time.Time) bool {
+	info, err := os.Stat(filepath.Join(home, digestFile))
+	return err == nil && info.ModTime().After(t)
 }
 
 // isAsRetired reports whether nobody has written to a previous version, which a service may have mounted by its name.

@@ -120,12 +120,12 @@ func failingOver(snap *cluster.Snapshot, n *cluster.Node) (warnings []string) {
 
 // stopsWaiting warns of an update, such as scaling up, after which a waiting replica fails over.
 func stopsWaiting(snap *cluster.Snapshot, old, s *cluster.Service) []string {
-	if old == nil || replicadata.Waits(snap, s) || InGroup(s) {
+	if old == nil || replicadata.Waits(snap, s) {
 		return nil
 	}
 	for t := range snap.TasksOfService(s.ID) {
 		if t.Wanted() && waitsOnlyForReplicaVolumes(snap, old, t) {
-			return []string{fmt.Sprintf("%s no longer waits for node %s: it starts empty, and leaves its data behind as "+
+			return []string{fmt.Sprintf("%s no longer waits for node %s: it can start empty, and leave its data behind as "+
 				"the outdated volume %s, which may expire after 7 days; %s", replicaName(s, t.Slot),
 				nodeName(snap, replicadata.NodeOf(snap, t)), list(writtenNames(t)), howToReturn)}
 		}

@@ -178,7 +178,7 @@ func moveVolumes(snap *cluster.Snapshot, places map[volumeplace.Place]bool, node
 ) {
 	records := map[string]*cluster.Volume{}
 	for old := range snap.Volumes() {
-		v := &cluster.Volume{Name: old.Name, Meta: old.Meta, Hostnames: map[string]string{}}
+		v := &cluster.Volume{Name: old.Name, Meta: old.Meta, Adopted: old.Adopted, Hostnames: map[string]string{}}
 		maps.Copy(v.Hostnames, old.Hostnames)
 		for _, o := range old.Outdated {
 			o.Unrestored = volumeplace.Unrestored(o)

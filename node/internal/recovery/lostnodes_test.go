@@ -131,3 +131,13 @@ func twoReplicas() (*cluster.State, *cluster.Service) {
 	}
 	return state, s
 }
+
+// Otherwise an anonymous volume that a service has mounted by its name would expire after the recovery.
+func TestRecoveredVolumeStaysAdopted(t *testing.T) {
+	state, _ := twoReplicas()
+	state.Restore(&cluster.Volume{Name: "db", Adopted: true})
+	changes, _ := moveVolumes(state.Snapshot(), nil, "new", time.Now())
+	if v := changes[0].Object.(*cluster.Volume); !v.Adopted {
+		t.Errorf("got %+v", v)
+	}
+}
