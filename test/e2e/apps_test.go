@@ -118,13 +118,14 @@ func (a *appAccess) dial(ctx context.Context, port int) (net.Conn, error) {
 	node := a.nodes[a.next%len(a.nodes)]
 	a.mu.Unlock()
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", netip.AddrPortFrom(node, uint16(port)).String())
-	if err != nil {
+	// A reset that precedes the handshake is ECONNREFUSED, so ECONNRESET comes from an established connection.
+	if err != nil && !errors.Is(err, syscall.ECONNRESET) {
 		return nil, err
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.connected = time.Now()
-	return conn, nil
+	return conn, err
 }
 
 func (a *appAccess) lastConnected() time.Time {

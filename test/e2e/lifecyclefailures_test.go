@@ -31,7 +31,7 @@ type exception struct {
 	lasts time.Duration
 }
 
-// containerStop is the first signal that a container has got.
+// containerStop is the first signal that a container has got, or its crash.
 type containerStop struct {
 	at      time.Time
 	service string
@@ -117,7 +117,7 @@ func (app application) explain(failed []failedRequest, stops []containerStop) fa
 }
 
 // watchStops follows the engines until the returned function is called. That returns when each container got its first
-// signal.
+// signal, or crashed: a broken Prometheus accepts connections for 0.1 s before it exits.
 func (w *lifecycle) watchStops(t *testing.T) func() []containerStop {
 	ctx, cancel := context.WithCancel(t.Context())
 	var watchers sync.WaitGroup
@@ -125,14 +125,16 @@ func (w *lifecycle) watchStops(t *testing.T) func() []containerStop {
 	stops := make([][]containerStop, len(w.managers))
 	for i, host := range w.managers {
 		signals, ended := w.engine(host).Events(ctx, events.ListOptions{
-			Since: strconv.FormatInt(time.Now().Unix(), 10), Filters: filters.NewArgs(filters.Arg("event", "kill")),
+			Since:   strconv.FormatInt(time.Now().Unix(), 10),
+			Filters: filters.NewArgs(filters.Arg("event", "kill"), filters.Arg("event", "die")),
 		})
 		watchers.Go(func() {
 			stopped := map[string]bool{}
 			for {
 				select {
 				case e := <-signals:
-					if !stopped[e.Actor.ID] {
+					isComplete := e.Actor.Attributes["exitCode"] == "0"
+					if !stopped[e.Actor.ID] && !isComplete {
 						stopped[e.Actor.ID] = true
 						at := time.Unix(0, e.TimeNano)
 						stops[i] = append(stops[i], containerStop{at, e.Actor.Attributes[serviceLabel]})
