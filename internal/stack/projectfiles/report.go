@@ -54,7 +54,7 @@ func (p *Plan) Lines() (lines []Line) {
 			addLine(p.levelOfOutcome(d), text, p.isInTable(d))
 		}
 		if level, text := p.backupLine(d); text != "" {
-			addLine(level, text, level == Outcome)
+			add(level, text) // the table lacks the size, by which the backup grows
 		}
 		if d.fate == sent && !d.ReadOnly && d.local.Kind != Missing {
 			addLine(Note, "is writable: each replica keeps its own writes in a volume, which moves and is backed up; "+
