@@ -23,9 +23,12 @@ func (c *Controller) editedFileWarnings() (warnings []string) {
 	process := &container.ContainerJSONBase{ID: c.status.ContainerID, State: &container.State{Pid: c.status.PID}}
 	started := c.started
 	c.mu.Unlock()
+	if started.IsZero() {
+		return nil
+	}
 	mounts := c.task.Spec.ContainerSpec.Mounts
 	for _, m := range mounts {
-		if started.IsZero() || !isEditedByUser(m, mounts) {
+		if !isEditedByUser(m, mounts) {
 			continue
 		}
 		onNode, err := os.Stat(m.Source)

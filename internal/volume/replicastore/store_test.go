@@ -139,6 +139,7 @@ func TestAPreviousVersionStaysIfItWasWrittenTo(t *testing.T) {
 			n.write(n.data(), "content=by-"+task)
 			if task == "b" {
 				n.write(n.previous("b"), written)
+				n.outliveRetention("b")
 			}
 			n.end(task)
 		}
@@ -299,9 +300,14 @@ func TestRollbackKeepsTheOverwrittenFile(t *testing.T) {
 	run("c", "1", "later")
 	n.expect(n.previous("b"), "content=settings")
 
-	longAgo := time.Now().Add(-replicadata.Retention - time.Hour)
-	n.must(os.Chtimes(filepath.Join(n.previous("b"), "..", digestFile), longAgo, longAgo))
+	n.outliveRetention("b")
 	run("d", "2", "last")
 	n.expect(n.previous("b"), "")
 	n.expect(n.previous("c"), "content=defaults")
+}
+
+// outliveRetention backdates the version that a task has replaced.
+func (n *node) outliveRetention(task string) {
+	longAgo := time.Now().Add(-replicadata.Retention - time.Hour)
+	n.must(os.Chtimes(filepath.Join(n.previous(task), "..", digestFile), longAgo, longAgo))
 }
