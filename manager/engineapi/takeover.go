@@ -51,7 +51,8 @@ func findCompose(c Manager, w http.ResponseWriter, r *http.Request, q api.Compos
 	ctx, cancel := context.WithTimeout(r.Context(), limit)
 	defer cancel()
 	var response api.ComposeResponse
-	for _, result := range askComposeHosts[api.ComposeProject](ctx, c, snap, takeover.PathFind, q) {
+	query := func(string) any { return q }
+	for _, result := range askComposeHosts[api.ComposeProject](ctx, c, snap, takeover.PathFind, query) {
 		n := result.node
 		if result.err != nil && nodeStatus(result.err) != http.StatusNotFound {
 			response.Unreachable = append(response.Unreachable, nodename.In(snap, n.ID))
@@ -153,7 +154,7 @@ func takeOver(c Manager, w http.ResponseWriter, r *http.Request, req api.TakeOve
 	}
 	req.Pulls = nil
 	// A service that was removed since an earlier takeover may still have the newest data.
-	earlier := returnRequest(snap, stack)
+	earlier := returnRequest(snap, stack, req.NodeID)
 	if _, err = nodecall.Ask[any](ctx, c.Dial, req.NodeID, http.MethodPost, takeover.PathReturn, earlier); err == nil {
 		_, err = nodecall.Ask[any](ctx, c.Dial, req.NodeID, http.MethodPost, takeover.PathStop, req)
 	}
@@ -172,25 +173,24 @@ func returnVolumes(c Manager, w http.ResponseWriter, r *http.Request) error {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), composeTimeout)
 	defer cancel()
-	req := returnRequest(snap, r.PathValue("id"))
+	req := func(node string) any { return returnRequest(snap, r.PathValue("id"), node) }
 	returned := []string{}
 	for _, result := range askComposeHosts[string](ctx, c, snap, takeover.PathReturn, req) {
 		if nodeStatus(result.err) == http.StatusConflict {
 			return nodeFailure(snap, result.node.ID, result.err)
-		}
-		for _, name := range result.items {
-			if now := snap.Volume(name).Follow(result.node.ID); now != result.node.ID {
-				return apierror.Conflict("Docker Compose has got back outdated data, because volume %s has moved to %s; "+
-					"save that with 'miniswarm volume export' before it expires", name, nodename.In(snap, now))
-			}
 		}
 		returned = append(returned, result.items...)
 	}
 	return reply(w, http.StatusOK, returned)
 }
 
-func returnRequest(snap *cluster.Snapshot, stack string) takeover.ReturnRequest {
-	req := takeover.ReturnRequest{Stack: stack, Remaining: serviceNamesOf(snap, stack)}
+func returnRequest(snap *cluster.Snapshot, stack, node string) takeover.ReturnRequest {
+	req := takeover.ReturnRequest{Stack: stack, Remaining: serviceNamesOf(snap, stack), Moved: map[string]string{}}
+	for v := range snap.Volumes() {
+		if now := v.Follow(node); now != node {
+			req.Moved[v.Name] = nodename.In(snap, now)
+		}
+	}
 	for n := range snap.Networks() {
 		req.NetworkIDs = append(req.NetworkIDs, n.ID)
 	}
@@ -205,7 +205,7 @@ type composeResult[T any] struct {
 
 // askComposeHosts sends a request to all nodes that are up and new enough.
 func askComposeHosts[T any](
-	ctx context.Context, c Manager, snap *cluster.Snapshot, route string, req any,
+	ctx context.Context, c Manager, snap *cluster.Snapshot, route string, requestFor func(nodeID string) any,
 ) (all []*composeResult[T]) {
 	var g errgroup.Group
 	g.SetLimit(composeQueries)
@@ -216,7 +216,7 @@ func askComposeHosts[T any](
 		result := &composeResult[T]{node: n}
 		all = append(all, result)
 		g.Go(func() error {
-			result.items, result.err = nodecall.Ask[[]T](ctx, c.Dial, n.ID, http.MethodPost, route, req)
+			result.items, result.err = nodecall.Ask[[]T](ctx, c.Dial, n.ID, http.MethodPost, route, requestFor(n.ID))
 			return nil
 		})
 	}

@@ -17,7 +17,7 @@ const bridgeTimeout, bridgePoll = 3 * time.Second, 50 * time.Millisecond
 
 // goBack lets Compose start again after a stack's removal. It names the replica volumes that it has returned.
 func (h Host) goBack(ctx context.Context, req takeover.ReturnRequest) ([]string, error) {
-	returned, err := h.Replicas.Return(ctx, req.Stack, req.Remaining)
+	returned, err := h.Replicas.Return(ctx, req.Stack, req.Remaining, req.Moved)
 	ctx, cancel := context.WithTimeout(ctx, bridgeTimeout)
 	defer cancel()
 	for err == nil && h.isBridgeInTheWay(ctx, req.NetworkIDs) && retry.Sleep(ctx, bridgePoll) {

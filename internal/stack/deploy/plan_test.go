@@ -119,3 +119,15 @@ func TestPruneNamesTheDataThatExpires(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestTakeoverChangesNoImageVersion(t *testing.T) {
+	f, had := shopFacts(t, t.TempDir()), "postgres@sha256:"+strings.Repeat("a", 64)
+	project := &api.ComposeProject{
+		Containers: []api.ComposeContainer{{Service: "db", Image: "postgres", Digests: []string{had}}},
+	}
+	for pulled, isRefused := range map[string]bool{had: false, "postgres": false, "postgres@sha256:b": true} {
+		if err := f.checkImageVersion(project, deployStep{spec: f.declared[0]}, pulled); (err != nil) != isRefused {
+			t.Errorf("%s: got %v", pulled, err)
+		}
+	}
+}

@@ -129,12 +129,17 @@ func (d *deployment) takeOver(ctx context.Context, p plan) error {
 	if project == nil {
 		return nil
 	}
+	var refusals []error
 	for _, step := range p.services {
 		i := slices.IndexFunc(req.Pulls, func(pull api.TakeOverPull) bool { return pull.Service == step.spec.Name })
 		if i >= 0 && !step.releasesPorts {
-			req.Pulls[i].Image = d.imageToPull(ctx, project, step)
+			req.Pulls[i].Image = d.imageToPull(ctx, step)
+			refusals = append(refusals, d.checkImageVersion(project, step, req.Pulls[i].Image))
 			req.Pulls[i].Auth = d.login(req.Pulls[i].Image)
 		}
+	}
+	if err := errors.Join(refusals...); err != nil {
+		return advice.Add(err, "Nothing was stopped.")
 	}
 	if d.DryRun {
 		fmt.Fprintf(d.env.Err(), "Would take over %s: stop its containers and remove its networks\n",
@@ -149,7 +154,7 @@ func (d *deployment) takeOver(ctx context.Context, p plan) error {
 }
 
 // imageToPull adds the digest that the service will get. Pulling the tag would change what Compose returns to.
-func (d *deployment) imageToPull(ctx context.Context, project *api.ComposeProject, step deployStep) string {
+func (d *deployment) imageToPull(ctx context.Context, step deployStep) string {
 	image := step.spec.TaskTemplate.ContainerSpec.Image
 	if !step.resolvesImage || strings.Contains(image, "@") {
 		return image
@@ -158,10 +163,17 @@ func (d *deployment) imageToPull(ctx context.Context, project *api.ComposeProjec
 	if err != nil { // only the node may have it
 		return image
 	}
-	digest := found.Descriptor.Digest.String()
-	if had := d.composeDigests(project, step); len(had) > 0 && !slices.Contains(had, digest) {
-		fmt.Fprintf(d.env.Err(), "Warning: %s gets another version of %s than it has under Compose; "+
-			"'pull_policy: missing' prevents that.\n", step.spec.Name, image)
+	return withDigest(image, found.Descriptor.Digest.String())
+}
+
+// checkImageVersion refuses a tag that has moved since Compose pulled it. A newer database may convert its files, and
+// then there is no way back.
+func (f *facts) checkImageVersion(project *api.ComposeProject, step deployStep, pulled string) error {
+	image, digest, isResolved := strings.Cut(pulled, "@")
+	had := f.composeDigests(project, step)
+	if !isResolved || len(had) == 0 || slices.Contains(had, digest) {
+		return nil
 	}
-	return withDigest(image, digest)
+	return fmt.Errorf("cannot take over: %s would get another version of %s than it has under Compose; add "+
+		"'pull_policy: missing' to keep it, or first run 'docker compose up -d --pull always'", step.spec.Name, image)
 }

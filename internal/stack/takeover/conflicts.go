@@ -17,9 +17,19 @@ import (
 
 // isSameProject tells the stack's project from others in its directory, such as staging or a backup tool.
 func (f Facts) isSameProject(p api.ComposeProject) bool {
-	return p.Name == f.Stack || slices.ContainsFunc(p.Containers, func(c api.ComposeContainer) bool {
+	if p.Name == f.Stack { // any file in the directory gets that name
+		return !f.isDeployed() || f.sharesService(p) || len(f.sharedNetworks(p)) > 0
+	}
+	return slices.ContainsFunc(p.Containers, func(c api.ComposeContainer) bool {
 		_, isInStack := f.Services[c.Service]
 		return isInStack && len(f.sharedWith(c))+len(f.sharedNetworks(p)) > 0
+	})
+}
+
+func (f Facts) sharesService(p api.ComposeProject) bool {
+	return slices.ContainsFunc(p.Containers, func(c api.ComposeContainer) bool {
+		_, isInStack := f.Services[c.Service]
+		return isInStack
 	})
 }
 

@@ -61,6 +61,7 @@ func Decide(f Facts) Plan {
 	}
 	isSilent := func(n api.NodeSources) bool { return n.Silent || slices.Contains(f.Unreachable, n.Name) }
 	silent := slices.IndexFunc(f.Nodes, isSilent)
+	similar := slices.IndexFunc(f.Projects, f.sharesService)
 	switch {
 	case !f.Requested:
 		for _, p := range inTheWay {
@@ -71,6 +72,9 @@ func Decide(f Facts) Plan {
 	case len(same) == 1:
 		d.takeOver(same[0])
 	case f.isDeployed():
+	case similar >= 0:
+		d.refuse("stack %s would start without the data of %s; give the stack that project's name",
+			f.Stack, Title(f.Projects[similar]))
 	case silent >= 0:
 		d.refuse("the project was not found, but %s is unreachable; deploy when it is back", f.Nodes[silent].Name)
 	default:
@@ -167,5 +171,6 @@ func WayBack(stack string, p api.ComposeProject) string {
 		flags += files
 	}
 	return fmt.Sprintf("To go back, run 'miniswarm stack rm --wait %s', then 'docker compose%s up -d --force-recreate' "+
-		"in %s on %s.", stack, flags, cmp.Or(p.Dir, "the project's directory"), p.Node)
+		"in %s on %s, with the flags that you usually give Compose.",
+		stack, flags, cmp.Or(p.Dir, "the project's directory"), p.Node)
 }

@@ -11,6 +11,8 @@ const (
 type ReturnRequest struct {
 	Stack     string
 	Remaining []string
+	// Moved has the volumes that have left the node, with the names of their present nodes.
+	Moved map[string]string
 	// NetworkIDs are those that the cluster still has.
 	NetworkIDs []string
 }

@@ -86,6 +86,9 @@ func (s *Store) Lend(ctx context.Context, l api.VolumeLoan) error {
 	if old, _ := readLoan(filepath.Join(s.root, l.Volume)); old.Borrower != "" {
 		return fmt.Errorf("service %s has its data; run 'miniswarm stack rm --wait %s' first", old.Service, old.Stack)
 	}
+	if !exists(filepath.Join(s.root, l.Volume, dataDir)) {
+		return errors.New("an earlier takeover has not returned its data; look for it with 'miniswarm volume ls'")
+	}
 	return s.saveLoan(loan{VolumeLoan: l})
 }
 
@@ -121,7 +124,10 @@ func (v *replicaVolume) borrow(ctx context.Context, m replicaMount, all []contai
 }
 
 // Return ends the loans of a stack's services, except for the remaining ones. It names the volumes that it has emptied.
-func (s *Store) Return(ctx context.Context, stack string, remaining []string) (returned []string, err error) {
+// It refuses to return an outdated copy: moved has the present nodes of the volumes that have left this one.
+func (s *Store) Return(
+	ctx context.Context, stack string, remaining []string, moved map[string]string,
+) (returned []string, err error) {
 	if err := s.syncing.with(ctx, func() error { return s.load(ctx) }); err != nil {
 		return nil, err
 	}
@@ -134,7 +140,12 @@ func (s *Store) Return(ctx context.Context, stack string, remaining []string) (r
 			return nil, err
 		}
 		// Compose finds an anonymous volume only through its container.
-		if v := s.knownVolume(l.Borrower); v != nil && len(usersOf(all, l.Volume)) > 0 {
+		hasLender := len(usersOf(all, l.Volume)) > 0
+		if node, hasMoved := moved[l.Borrower]; hasMoved && hasLender {
+			return nil, fmt.Errorf("volume %s has moved to %s, so Docker Compose cannot get its data back; save it with "+
+				"'miniswarm volume export' before it expires, then run 'docker compose rm'", l.Borrower, node)
+		}
+		if v := s.knownVolume(l.Borrower); v != nil && hasLender {
 			if err := v.lock.with(ctx, func() error { return v.giveBack(ctx, l.Volume, all) }); err != nil {
 				return nil, fmt.Errorf("return the data of volume %s to Docker Compose: %w", v.name, err)
 			}

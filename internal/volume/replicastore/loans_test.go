@@ -26,7 +26,7 @@ func newLender(t *testing.T) *node {
 }
 
 func (n *node) endLoans(remaining ...string) error {
-	_, err := n.store.Return(n.t.Context(), "", remaining)
+	_, err := n.store.Return(n.t.Context(), "", remaining, nil)
 	return err
 }
 
@@ -80,5 +80,17 @@ func TestAFailedStartReportsTheBorrowedData(t *testing.T) {
 	n.store.Check(t.Context(), "a") // as at the end of every task
 	if _, written := n.store.Paths("a"); len(written) != 1 {
 		t.Errorf("written: %q", written)
+	}
+}
+
+func TestAnOutdatedCopyIsNotReturned(t *testing.T) {
+	n := newLender(t)
+	n.start("a", "")
+	n.end("a")
+	for range 2 {
+		if _, err := n.store.Return(t.Context(), "", nil, map[string]string{n.name(): "vm2"}); err == nil {
+			t.Error("a volume that has moved is no error")
+		}
+		n.expect(n.dirOf("compose"), "")
 	}
 }
