@@ -127,7 +127,8 @@ func TestRestoredRulesOf06AreReplaced(t *testing.T) {
 
 // linkLocal returns port 80 at a host's link-local address. Package net caches interface names across namespaces.
 func (s *space) linkLocal(host int) string {
-	index, _, _ := strings.Cut(s.run("ip", "-o", "link", "show", "eth0"), ":")
+	// ip also lists the named namespaces, and complains about one that another test is just creating or deleting.
+	index, _, _ := strings.Cut(s.run("sh", "-c", "ip -o link show eth0 2>/dev/null"), ":")
 	return fmt.Sprintf("[fe80::%d%%%s]:80", host, index)
 }
 
