@@ -13,6 +13,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -77,6 +78,8 @@ type deployment struct {
 	pushed []string
 	// reused has the services that got an existing image, and that --build would build.
 	reused []string
+	// warned has the warnings that were printed.
+	warned []string
 }
 
 func (d *deployment) run(ctx context.Context) error {
@@ -115,6 +118,7 @@ func (d *deployment) planAndApply(ctx context.Context) error {
 func (d *deployment) refusal(ctx context.Context) error {
 	p := makePlan(&d.facts)
 	if len(p.refusals) == 0 {
+		d.show(plan{warnings: p.warnings}) // the user can still interrupt the build
 		return ctx.Err()
 	}
 	p.outcomes = nil // none will come about
@@ -133,7 +137,10 @@ func (d *deployment) show(p plan) {
 	}
 	d.printNewNotes(p.notes...)
 	for _, warning := range p.warnings {
-		fmt.Fprintln(d.env.Err(), warning)
+		if !slices.Contains(d.warned, warning) {
+			d.warned = append(d.warned, warning)
+			fmt.Fprintln(d.env.Err(), warning)
+		}
 	}
 }
 

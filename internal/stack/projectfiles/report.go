@@ -80,7 +80,8 @@ func (p *Plan) isInTable(d decision) bool {
 		return d.local.Kind != Missing
 	case seeded:
 		isLost := d.exists && p.where(d) == ""
-		return !isLost && !p.isEdited(d) && d.local.Err == nil
+		startsEmpty := !d.exists && d.local.Kind == Missing
+		return !isLost && !startsEmpty && !p.isEdited(d) && d.local.Err == nil
 	case stays:
 		isPinned := d.node != nil && !d.node.Drained
 		return isPinned && !d.isOutdated && p.ownCopyNote(d) == ""
