@@ -310,10 +310,11 @@ func TestMembersPauseAtTheReadyTimeout(t *testing.T) {
 	s.frozen["app:2"] = true
 	s.deploy("2", memberNames...)
 	s.runScript("run 2m\n\nleader\n\nrun 178s")
-	s.expectMessage("db3", "waits", "db1 is first", cluster.LabelStore)
+	s.expectMessage("db3", "waits", "db1 is first")
 	s.run(2 * time.Second)
 	s.expect("- 1 1")
 	s.expectMessage("db3", "paused at the ready timeout", "once db1 works, run 'miniswarm service update db3'")
+	s.expectMessage("db3", cluster.LabelStore)
 	s.frozen["app:2"] = false
 	s.runScript("service db2\n\nservice db3\n\nrun 1m")
 	s.expect("2 2 2")
