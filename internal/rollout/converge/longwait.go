@@ -37,8 +37,11 @@ func (m *serviceMonitor) explainLongWait(ctx context.Context, w *Waiter, s state
 	hasStarted := t.ID != "" && !cluster.Before(t.Status.State, swarm.TaskStateStarting)
 	// In a long update that goes well, some replica has always just started.
 	m.explained = hasStarted && (outcome.EndedEarly(t) || w.ClusterTime(ctx).Sub(t.CreatedAt) >= slowAfter)
-	if !m.explained && (time.Since(m.began) < LongWait+slowAfter || w.once(stillWaiting) == "") {
-		return ""
+	if !m.explained {
+		isTooEarly := time.Since(m.began) < LongWait+slowAfter
+		if isTooEarly || w.once(stillWaiting) == "" {
+			return ""
+		}
 	}
 	what, undo := "service "+svc.Spec.Name+" has not converged", w.undoHint(ctx, svc)
 	if t.ID != "" {
@@ -91,7 +94,9 @@ func (w *Waiter) headline(ctx context.Context, what string, deadline time.Time) 
 	if !deadline.IsZero() {
 		deadline = time.Now().Add(deadline.Sub(w.ClusterTime(ctx)))
 	}
-	if limit, isSet := ctx.Deadline(); isSet && (deadline.IsZero() || limit.Before(deadline)) {
+	limit, hasLimit := ctx.Deadline()
+	isSooner := deadline.IsZero() || limit.Before(deadline)
+	if hasLimit && isSooner {
 		deadline = limit
 	}
 	until := "with no fixed deadline"
