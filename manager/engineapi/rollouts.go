@@ -72,7 +72,9 @@ func (s *Server) releaseOutcome(c Manager, w http.ResponseWriter, r *http.Reques
 			result.Failing[j].ExpectsTLS = siteprobe.ExpectsTLS(ctx, c.Dial, snap, d)
 		}
 	}
-	if result.State == cluster.ReleaseSucceeded {
+	// The rows are remembered as notes. A table alone must not raise the feature level, which ends downgrades.
+	storesNotes := snap.FeatureLevel() >= cluster.FeatureNotes.Level
+	if result.State == cluster.ReleaseSucceeded && storesNotes {
 		result.Table = servicetable.Of(snap, r.PathValue("id"))
 	}
 	return reply(w, http.StatusOK, result)

@@ -48,17 +48,15 @@ func TestReleasesAreComparedWithTheLastGoodOne(t *testing.T) {
 			return fmt.Sprintf("expose: [8001], environment: [LATE=%s], "+
 				"deploy: {labels: {miniswarm.update.ready-timeout: '%s'}}", late, timeout)
 		}
-		expectParts(t, c.miniswarm(t, "vm1", deploy(t, "back", backend("1s", "5m"))...), "crashes only")
-		expectParts(t, c.miniswarm(t, "vm1", deploy(t, "back", backend("0s", "5m"))...), "open port only")
+		expectParts(t, c.miniswarm(t, "vm1", deploy(t, "back", backend("1s", "5m"))...), "staying up")
+		expectNone(t, c.miniswarm(t, "vm1", deploy(t, "back", backend("0s", "5m"))...), "open port")
 		c.failure(t, deploy(t, "back", backend("1h", "4s")), "nothing listens on port 800")
 		restartLeader(t) // no replica is left to observe
 		c.failure(t, deploy(t, "back", backend("2h", "4s")), "nothing listens on port 800")
 
 		out := c.miniswarm(t, "vm1", deploy(t, "back", backend("2h", "off"))...)
 		out += c.miniswarm(t, "vm1", deploy(t, "back", backend("3h", "4s"))...)
-		if !strings.Contains(out, "crashes only") || strings.Contains(out, "open port") {
-			t.Errorf("the output does not say what was checked:\n%s", out)
-		}
+		expectNone(t, out, "open port")
 	})
 
 	t.Run("a step that fails later", func(t *testing.T) {

@@ -100,7 +100,14 @@ volumes: {files: {}}`, image, c.witness, version))
 		"setup    vm1    exit code", "web      vm1    open port only")
 	expectNone(t, deploy(1), "SERVICE", "deploy.labels")
 	expectParts(t, deploy(2, "--dry-run"), data, "\nweb"+unknown)
-	if out := deploy(2); strings.Count(out, "\n") != 4 || !strings.Contains(out, "3 services are unchanged") {
+	out := withoutVariation(deploy(2))
+	if strings.Count(out, "\n") != 4 || !strings.Contains(out, "3 services are unchanged") {
 		t.Errorf("the release of one service prints:\n%s", out)
 	}
+	for _, flag := range []string{"--quiet", "--detach"} {
+		deploy(2, flag)
+		expectNone(t, deploy(2), "SERVICE", "deploy.labels")
+	}
+	c.typed(t, "stack rollback s")
+	expectNone(t, deploy(1), "SERVICE", "deploy.labels")
 }

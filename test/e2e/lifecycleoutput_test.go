@@ -18,7 +18,8 @@ const updateVariable = "MINISWARM_UPDATE_OUTPUT"
 var variableOutput = [][2]string{
 	{`(?ms)^Building .*^(Pushed|The cluster already has) .*?$`, "[build]"},
 	{`(?m)^(Waiting|Still waiting|Ctrl-C undoes|A manual rollback|  \| ).*\n`, ""},
-	{`(?m)^(  start  \S+ on \w+): .*`, "$1: [reason]"},
+	{`(?m)^(  start  \S+ on \w+).*`, "$1: [reason]"},
+	{`for linux/\w+`, "for PLATFORM"},
 	{`; last failure: .*`, ""},
 	{`\bvm\d\b`, "vmN"},
 	{`\(id: \w+\)`, "(id: ID)"},
@@ -46,11 +47,12 @@ func withoutVariation(out string) string {
 // expectReleaseOutput is expectOutput for a good release, which must be short if it updates one service.
 func (w *lifecycle) expectReleaseOutput(t *testing.T, out string) {
 	t.Helper()
+	out = statelessRows.ReplaceAllString(out, "")
 	lines := strings.Count(strings.Replace(withoutVariation(out), "[build]\n", "", 1), "\n")
 	if strings.Count(out, "Updated service") == 1 && lines > 10 {
 		t.Errorf("the release of one service takes %d lines", lines)
 	}
-	w.expectOutput(t, "good release", statelessRows.ReplaceAllString(out, ""))
+	w.expectOutput(t, "good release", out)
 }
 
 // expectOutput compares a deployment's output with a section of the application's golden file.

@@ -22,7 +22,7 @@ type board struct {
 	size func() (rows, columns uint)
 
 	inPlace   []string           // the rows that the next output replaces
-	logged    map[[2]string]bool // the id and the news of slow services
+	logged    map[[2]string]bool // the ids and reasons of slow services
 	unchanged []string           // the lines of unchanged services, which are held back until the end
 }
 
@@ -91,12 +91,26 @@ func (b *board) show(open []*trackedService) {
 		b.draw(open)
 	default:
 		for _, f := range open {
-			news := [2]string{f.ID, strings.Replace(f.status, f.phase, "", 1)}
-			if (time.Since(f.monitor.began) >= slowAfter || f.updateWaits) && !b.logged[news] {
-				b.logged[news] = true
-				fmt.Fprintf(b, "Waiting for service %s: %s\n", f.Name, screen.Plain(f.status))
+			if time.Since(f.monitor.began) >= slowAfter || f.updateWaits {
+				b.log(f)
 			}
 		}
+	}
+}
+
+// log prints a slow service's status: at once for a new reason, and rarely for other progress.
+func (b *board) log(f *trackedService) {
+	const progressInterval = 2 * time.Minute
+	_, reason, _ := strings.Cut(strings.Replace(f.status, f.phase, "", 1), "; ")
+	if !f.updateWaits { // a replica's details change with each port that it opens
+		reason, _, _ = strings.Cut(reason, ":")
+	}
+	key := [2]string{f.ID, reason}
+	isNewReason := reason != "" && !b.logged[key]
+	isProgressDue := f.status != f.loggedStatus && time.Since(f.loggedAt) >= progressInterval
+	if isNewReason || isProgressDue {
+		b.logged[key], f.loggedStatus, f.loggedAt = true, f.status, time.Now()
+		fmt.Fprintf(b, "Waiting for service %s: %s\n", f.Name, screen.Plain(f.status))
 	}
 }
 

@@ -31,12 +31,15 @@ func (m *serviceMonitor) explainLongWait(ctx context.Context, w *Waiter, s state
 		return ""
 	}
 	svc, t := s.service, m.taskToShow(s.service, s.tasks)
-	if s.result.Migrating && t.ID == "" && len(s.tasks) > 0 {
+	awaitsOnlyMigration := s.result.Migrating && t.ID == ""
+	if awaitsOnlyMigration && len(s.tasks) > 0 {
 		t = outcome.NewestBySlot(s.tasks)[0]
 	}
 	hasStarted := t.ID != "" && !cluster.Before(t.Status.State, swarm.TaskStateStarting)
 	// In a long update that goes well, some replica has always just started.
-	m.explained = hasStarted && (outcome.EndedEarly(t) || w.ClusterTime(ctx).Sub(t.CreatedAt) >= slowAfter)
+	hasCrashed := hasStarted && outcome.EndedEarly(t)
+	isSlow := hasStarted && w.ClusterTime(ctx).Sub(t.CreatedAt) >= slowAfter
+	m.explained = hasCrashed || isSlow
 	if !m.explained {
 		isTooEarly := time.Since(m.began) < LongWait+slowAfter
 		if isTooEarly || w.once(stillWaiting) == "" {
@@ -77,7 +80,9 @@ func keyLine(output []string, t swarm.Task) string {
 // time is fixed: pulls and jobs have no limit, and health checks and crashes are counted.
 func (m *serviceMonitor) deadline(s state, t swarm.Task, hasTimeout bool) time.Time {
 	limit, update := settings.ReadyTimeoutOf(s.service.Spec.Labels), s.service.UpdateStatus
-	failsUpdate := outcome.Held(&t) && t.Status.Err != "" && update != nil && update.State == swarm.UpdateStateUpdating
+	isUpdating := update != nil && update.State == swarm.UpdateStateUpdating
+	isUnready := outcome.Held(&t) && t.Status.Err != ""
+	failsUpdate := isUpdating && isUnready
 	staysClosed := outcome.Unreachable(t) && !hasTimeout
 	switch mayBeWorker := isRunning(t) && t.JobIteration == nil && !m.awaitsExit; {
 	case mayBeWorker && s.result.AwaitsExit > 0:

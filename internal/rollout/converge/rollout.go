@@ -224,8 +224,11 @@ func (r *Rollout) succeed(ctx context.Context, ready []*trackedService) {
 		})
 	}
 	_ = g.Wait() // no function returns an error
+	// What runs may be the newer command's version, so an overtaken one does not say "Updated".
+	claimsChange := slices.ContainsFunc(ready, func(f *trackedService) bool { return f.Done != "" })
+	isOvertaken := claimsChange && r.w.IsOvertaken != nil && r.w.IsOvertaken(ctx)
 	for i, f := range ready {
-		f.ended, f.ready, f.closedPorts = true, true, warnings[i].Closed
+		f.ended, f.ready, f.closedPorts = true, !isOvertaken, warnings[i].Closed
 		r.board.finish(f)
 		warnings[i].URLs = nil // the command's last line has them
 		r.w.printWarnings(f.ID, warnings[i], r.board.quiet)

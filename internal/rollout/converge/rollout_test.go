@@ -392,10 +392,41 @@ func TestLogHasALineForEachChangeThatMatters(t *testing.T) {
 		r.Add(Written{ID: "web", Name: "web", Headline: "Updating service web (id: web)", Done: "Updated"})
 		const want = `Updating service web (id: web)
 Waiting for service web: 0/1 updated; preparing
-Waiting for service web: 1/1 running; watching for early failures
 Updated service web: 1/1 running
 `
 		if err := r.Wait(t.Context()); err != nil || out.String() != want {
+			t.Errorf("%v; it printed:\n%s", err, out)
+		}
+	})
+}
+
+func TestLogIsShortForManySlowReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _, out := startRollout(t, nil)
+		r.Add(written("web"))
+		for i := range 20 {
+			time.Sleep(slowAfter)
+			r.services[0].status = fmt.Sprintf("%d/20 ready; not ready yet: port %[1]d", i)
+			r.board.show(r.services)
+		}
+		r.services[0].status = "19/20 updated; pending: no suitable node"
+		r.board.show(r.services)
+		const want = `Waiting for service web: 0/20 ready; not ready yet: port 0
+Waiting for service web: 12/20 ready; not ready yet: port 12
+Waiting for service web: 19/20 updated; pending: no suitable node
+`
+		if out.String() != want {
+			t.Errorf("it printed:\n%s", out)
+		}
+	})
+}
+
+func TestAnOvertakenCommandClaimsNoUpdate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _, out := startRollout(t, map[string]timeline{"web": runsAfter(0)})
+		r.w.IsOvertaken = func(context.Context) bool { return true }
+		r.Add(Written{ID: "web", Name: "web", Headline: "Updating", Done: "Updated"})
+		if err := r.Wait(t.Context()); err != nil || out.String() != "Updating\nService web: 1/1 running\n" {
 			t.Errorf("%v; it printed:\n%s", err, out)
 		}
 	})

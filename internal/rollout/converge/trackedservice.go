@@ -23,7 +23,7 @@ type trackedService struct {
 	monitor *serviceMonitor
 
 	status       string // the end of the service's line
-	phase        string // the part of status whose changes are shown only on a terminal
+	phase        string // the part of status that names a usual step, and no reason for a delay
 	warning      string // is printed when it is ready
 	updateWaits  bool   // status says what the update waits for
 	isJob        bool
@@ -32,6 +32,8 @@ type trackedService struct {
 	err          error
 	closedPorts  []swarm.PortConfig // when it was ready
 	stopDeadline time.Time          // for the replicas that were scaled away
+	loggedStatus string             // in the last "Waiting" line
+	loggedAt     time.Time
 }
 
 var conditionText = map[compose.Condition]string{
@@ -91,7 +93,8 @@ func (f *trackedService) observe(svc swarm.Service, tasks []swarm.Task, result o
 	case exit != "":
 		f.status += "; " + exit
 	case svc.JobStatus == nil && c.Running+c.Complete == c.Needed && countReady(current) >= c.Running:
-		f.status += "; watching for early failures"
+		f.phase += "; watching for early failures"
+		f.status = text + f.phase
 	case update.Message != "" && outcome.Waits(svc, current) == update.Message, statuscode.AwaitsTurn(&update):
 		f.status, f.updateWaits = f.status+"; "+update.Message, true
 	}

@@ -31,6 +31,8 @@ type Waiter struct {
 	IsNewNote func(service, text string) bool
 	// UndoHint says how to undo the change during a long wait. If it is nil, the hint is about the service alone.
 	UndoHint func(context.Context) string
+	// IsOvertaken, if set, reports whether a newer command has taken over the services.
+	IsOvertaken func(context.Context) bool
 	// Shown has the hints that the command has printed, and is shared by its waiters. If it is nil, hints are repeated.
 	Shown map[string]bool
 

@@ -12,6 +12,9 @@ import (
 // maxSubjects is how many further subjects a note names, except in a dry run.
 const maxSubjects = 3
 
+// resultMark replaces the beginning of a result's digest, whose length the leader limits.
+const resultMark = "r"
+
 // note is advice that holds for as long as its subject stays the same. What a command itself deletes, exposes or fails
 // to deploy is no note, and is printed directly.
 type note struct {
@@ -31,14 +34,33 @@ type noteLog struct {
 }
 
 // isNew records that a note applies, and reports whether the user has yet to see it.
-func (l *noteLog) isNew(subject, text string) bool {
+func (l *noteLog) isNew(subject, text string) bool { return l.add(digestOf(subject, text)) }
+
+// isNewResult is isNew for what only a rollout finds out: the table, and the notes of nodes.
+func (l *noteLog) isNewResult(subject, text string) bool {
+	return l.add(resultMark + digestOf(subject, text)[len(resultMark):])
+}
+
+func digestOf(subject, text string) string {
 	sum := sha256.Sum256([]byte(subject + "\x00" + text))
-	digest := hex.EncodeToString(sum[:8])
+	return hex.EncodeToString(sum[:8])
+}
+
+func (l *noteLog) add(digest string) (isNew bool) {
 	if slices.Contains(l.current, digest) {
 		return false
 	}
 	l.current = append(l.current, digest)
 	return !slices.Contains(l.known, digest)
+}
+
+// keepResults passes on the previous deployment's results. A deployment without a table cannot tell which still apply.
+func (l *noteLog) keepResults() {
+	for _, digest := range l.known {
+		if strings.HasPrefix(digest, resultMark) {
+			l.add(digest)
+		}
+	}
 }
 
 // print prints the notes that are new. Those with the same text share a line.

@@ -38,7 +38,7 @@ const announceAfter = 15 * time.Second
 func (r *release) waiter(ctx context.Context) converge.Waiter {
 	w := r.env.Waiter()
 	w.OfRelease, w.Since, w.FailFast = r.id != "", r.since, r.rollsBack
-	w.UndoHint = r.undoHint
+	w.UndoHint, w.IsOvertaken = r.undoHint, r.isOvertaken
 	if w.Since.IsZero() {
 		w.Since = w.ClusterTime(ctx)
 	}

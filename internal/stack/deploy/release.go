@@ -173,6 +173,11 @@ func (r *release) noteOvertaken(response api.Release) {
 	}
 }
 
+// isOvertaken asks the history, which knows before the next periodic report does.
+func (r *release) isOvertaken(ctx context.Context) bool {
+	return r.id != "" && slices.ContainsFunc(r.history(ctx), func(o api.Release) bool { return o.Number > r.number })
+}
+
 // allWritten says that only the wait is left, so that the leader finds the outcome if the command is killed.
 func (r *release) allWritten(ctx context.Context) {
 	if r.written = true; r.id != "" {

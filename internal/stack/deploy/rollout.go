@@ -30,7 +30,7 @@ func (d *deployment) writeAll(ctx context.Context, steps []deployStep) error {
 // rollOut writes each service as soon as what it depends on is ready, and waits until all run.
 func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
 	w := d.release.waiter(ctx)
-	w.IsNewNote = d.release.notes.isNew
+	w.IsNewNote = d.release.notes.isNewResult
 	rollout := w.Rollout(d.Quiet, daemonclient.ParallelRequests(d.env.Host()))
 	defer rollout.Close()
 	awaited := make(map[string][]compose.Dependency) // by the name of the service that others wait for

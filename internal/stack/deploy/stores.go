@@ -25,10 +25,10 @@ func (p *planner) noteStores() {
 		}
 	}
 	known := storeNotes(before)
-	for _, note := range storeNotes(p.specs.Services) {
-		if !slices.Contains(known, note) {
-			p.plan.table.below = append(p.plan.table.below, note)
-		}
+	notes := slices.DeleteFunc(storeNotes(p.specs.Services), func(n string) bool { return slices.Contains(known, n) })
+	if len(notes) > 0 {
+		p.plan.table.below = append(notes,
+			"To change a service's store, set "+cluster.LabelStore+" to a name or to off in its deploy.labels.")
 	}
 }
 
@@ -44,12 +44,11 @@ func storeNotes(specs []swarm.ServiceSpec) (notes []string) {
 		switch store, name := stores[s.ID], members.Declared(&s.Spec); {
 		case len(store) == 0 || store[0] != s.ID:
 		case name == "":
-			notes = append(notes, fmt.Sprintf("Detected a replicated store, whose members stop one at a time: %s. "+
-				"To override this, set %s to a name or to off in deploy.labels.",
-				strings.Join(store, ", "), cluster.LabelStore))
+			notes = append(notes, fmt.Sprintf("Detected a replicated store, whose members stop one at a time: %s.",
+				strings.Join(store, ", ")))
 		case len(store) == 1:
-			notes = append(notes, fmt.Sprintf("%s is the only member of the store %q. If it has peers, give them the "+
-				"same value of %s.", s.ID, name, cluster.LabelStore))
+			notes = append(notes, fmt.Sprintf("%s is the only member of the store %q. Any peers need the same name.",
+				s.ID, name))
 		}
 	}
 	return notes

@@ -27,7 +27,7 @@ func TestStoreNotes(t *testing.T) {
 				Image: "db", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: name, Target: "/data"}},
 			}
 		}
-		if got, _, _ := strings.Cut(strings.Join(storeNotes(specs), ""), ". "); got != want {
+		if got, _, _ := strings.Cut(strings.Join(storeNotes(specs), ""), "."); got != want {
 			t.Errorf("%q: the note is %q, want %q", labels, got, want)
 		}
 	}

@@ -22,7 +22,7 @@ import (
 // tableText is the part of a plan's text that depends on the table.
 type tableText struct {
 	// outcomes and notes say what the table says. They are printed if there is none: with --detach or --quiet, after a
-	// failure, and with an older leader.
+	// failure, and if the leader sends none.
 	outcomes []string
 	notes    []note
 	// below is printed in either case.
@@ -34,12 +34,14 @@ func (d *deployment) applyWithTable(ctx context.Context, p plan) error {
 	withoutTable := plan{outcomes: p.table.outcomes, notes: p.table.notes, warnings: p.table.below}
 	if wantsTable := d.DryRun || !d.Detach && !d.Quiet; !wantsTable {
 		d.show(withoutTable)
+		defer d.release.notes.keepResults()
 		return d.apply(ctx, p)
 	}
 	err := d.apply(ctx, p)
 	rows := d.ownRows(d.release.outcome.Table)
 	if len(rows) == 0 {
 		d.show(withoutTable)
+		d.release.notes.keepResults()
 		return err
 	}
 	d.release.notes.print(io.Discard, p.table.notes...) // they are no news to a later deployment without a table
@@ -74,12 +76,12 @@ func formatRows(rows []api.ServiceRow, log *noteLog) string {
 			lines = append(lines, screen.Plain(line))
 		}
 		data := cmp.Or(strings.Join(lines, "\n\t\t\t"), "-")
-		hasNewData := log.isNew(row.Service, data)
+		hasNewData := log.isNewResult(row.Service, data)
 		if !hasNewData && len(lines) > 0 {
 			data = "as before"
 		}
 		head := row.Service + "\t" + screen.Plain(row.Nodes) + "\t" + row.CheckedBy
-		if log.isNew(row.Service, head) || hasNewData {
+		if log.isNewResult(row.Service, head) || hasNewData {
 			cells += head + "\t" + data + "\n"
 		}
 	}
@@ -99,7 +101,7 @@ func rowNotes(rows []api.ServiceRow, log *noteLog) (lines []string) {
 	for _, row := range rows {
 		for _, text := range row.Notes {
 			services[text] = append(services[text], row.Service)
-			if log.isNew(row.Service, text) {
+			if log.isNewResult(row.Service, text) {
 				isNew[text] = true
 			}
 		}

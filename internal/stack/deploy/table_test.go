@@ -27,6 +27,9 @@ db       vm1    health check  /a
 web      vm2    HTTP status   -
 db, web: a note`)
 	expect("")
+	log = noteLog{known: log.current} // a deployment with --detach
+	log.keepResults()
+	expect("")
 	rows[0].CheckedBy = "exit code"
 	expect(`
 SERVICE  NODES  CHECKED BY  DATA

@@ -22,7 +22,8 @@ func (s *Stack) knownNotes() []string { return cmp.Or(s.newest(), &cluster.Relea
 func (s *Stack) notesAfter(r *cluster.Release, report api.ReleaseReport) []string {
 	isDetached := report.State == cluster.ReleaseInterrupted && report.Written
 	isComplete := report.State == cluster.ReleaseSucceeded || isDetached
-	if !isComplete || s.snap.CheckFeature(cluster.FeatureNotes) != nil {
+	isRollback := r.Restores != 0 // it reads no files, and prints no table
+	if !isComplete || isRollback || s.snap.CheckFeature(cluster.FeatureNotes) != nil {
 		return r.Notes
 	}
 	var notes []string

@@ -32,7 +32,7 @@ func (s *Stack) Begin(req api.BeginRequest, ids cluster.IDs) api.Release {
 	s.closeNewest()
 	s.recordFound(ids)
 	r := s.next(ids)
-	r.State, r.Once, r.Notes = cluster.ReleaseDeploying, req.Once, s.knownNotes()
+	r.State, r.Once = cluster.ReleaseDeploying, req.Once
 	if s.snap.CheckFeature(cluster.FeatureReleaseOrder) == nil {
 		r.DependsOn = req.DependsOn
 	}
@@ -193,7 +193,7 @@ func (s *Stack) recordFound(ids cluster.IDs) {
 	r := s.next(ids)
 	r.Found, r.Written, r.Author = true, true, ""
 	if last != nil {
-		r.DependsOn, r.Notes = last.DependsOn, last.Notes
+		r.DependsOn = last.DependsOn
 		r.Once = slices.DeleteFunc(slices.Clone(last.Once), func(name string) bool {
 			spec, svc := specNamed(last.Services, name), s.snap.ServiceNamed(name)
 			return spec == nil || svc == nil || !sameSpec(*spec, svc.Spec)
@@ -219,7 +219,7 @@ func (s *Stack) next(ids cluster.IDs) *cluster.Release {
 	r := &cluster.Release{ID: ids.Next(), Meta: swarm.Meta{CreatedAt: s.now}, Stack: s.name, Number: 1}
 	r.Author, r.Expected, r.Failing = s.Author, s.expected(s.Before), s.failing()
 	if last := s.newest(); last != nil {
-		r.Number = last.Number + 1
+		r.Number, r.Notes = last.Number+1, last.Notes
 	}
 	return r
 }

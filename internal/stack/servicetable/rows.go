@@ -128,9 +128,8 @@ func (s service) checkedBy() string {
 	}
 	isProbed := cluster.HasDomain(s.Spec.Labels) && settings.ReadyTimeoutOf(s.Spec.Labels) > 0
 	hasHealthCheck := outcome.HasHealthCheck(&s.Spec.TaskTemplate)
-	// A first replica may have been seen to open an unpublished port, but nothing has depended on that.
-	isSuccessor := func(t *cluster.Task) bool { return t.Replaces != "" }
-	awaitsPorts := outcome.HasPortOrDomain(&s.Spec) || slices.ContainsFunc(s.tasks, isSuccessor)
+	// Only updates wait for unpublished ports. Counting those would change the cell of an unchanged file.
+	awaitsPorts := outcome.HasPortOrDomain(&s.Spec)
 	willExit := s.isSimulated && outcome.IsMigration(s.snap, s.Service)
 	switch {
 	case len(s.tasks) == 0:
@@ -150,5 +149,5 @@ func (s service) checkedBy() string {
 	case awaitsPorts && passed(cluster.CauseListening):
 		return "open port only"
 	}
-	return "crashes only"
+	return "staying up"
 }
