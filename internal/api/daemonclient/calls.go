@@ -3,9 +3,7 @@ package daemonclient
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"strconv"
 
@@ -13,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // This file has the CLI's typed wrappers for miniswarm's own API routes. Package api documents their bodies.
@@ -122,6 +121,5 @@ func FindCompose(ctx context.Context, cl client.APIClient, stack string, q api.C
 // LacksRoute reports whether an error may come from a daemon that is too old for the request. Such a daemon denies the
 // request to a deploy key.
 func LacksRoute(err error) bool {
-	refusal, ok := errors.AsType[*RefusalError](err)
-	return ok && (refusal.Status == http.StatusNotFound || refusal.Status == http.StatusForbidden)
+	return apierror.NoSuchRoute.Caused(err) || apierror.NotGranted.Caused(err)
 }

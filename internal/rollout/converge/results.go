@@ -18,7 +18,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
@@ -32,12 +31,6 @@ import (
 
 // reconnectTimeout is how long a wait goes on without a leader.
 const reconnectTimeout = time.Minute
-
-// LeaderIsOld reports whether a request failed because the leader is too old to evaluate rollouts. Such a leader
-// responds that the route is unknown or, to a deploy key, that it is not permitted.
-func LeaderIsOld(err error) bool {
-	return apierror.NoSuchRoute.Caused(err) || apierror.KeyMayNot.Caused(err)
-}
 
 // ErrUnknown ends a wait that has lost the leader. That is no failure of the rollout.
 var ErrUnknown = errors.New("cannot tell whether the change works")
@@ -53,7 +46,7 @@ func AskLeader[T any](ctx context.Context, notice func(string), read func() (T, 
 			return response, nil
 		case ctx.Err() != nil:
 			return response, context.Cause(ctx)
-		case LeaderIsOld(err), time.Since(began) >= reconnectTimeout:
+		case daemonclient.LacksRoute(err), time.Since(began) >= reconnectTimeout:
 			return response, fmt.Errorf("%w: %w", ErrUnknown, advice.FailedRead(err))
 		case attempt == 0:
 			notice("Waiting for the managers to respond.")
@@ -103,7 +96,7 @@ func (w *Waiter) results(ctx context.Context, ids []string) (map[string]outcome.
 		"rollback": {strconv.FormatBool(w.Rollback)},
 		"since":    {w.Since.Format(time.RFC3339Nano)},
 	})
-	if w.oldLeader = LeaderIsOld(err); w.oldLeader {
+	if w.oldLeader = daemonclient.LacksRoute(err); w.oldLeader {
 		return nil, nil
 	}
 	return results, err

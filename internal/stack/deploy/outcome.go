@@ -59,7 +59,7 @@ func (r *release) awaitOutcome(ctx context.Context, rollout *converge.Rollout) e
 	for {
 		result, err := converge.AskLeader(ctx, func(text string) { fmt.Fprintln(r.env.Err(), text) }, read)
 		switch {
-		case converge.LeaderIsOld(err) && r.outcome.State == "": // otherwise a previous leader was still checking
+		case daemonclient.LacksRoute(err) && r.outcome.State == "": // otherwise a previous leader was still checking
 			r.warnOfOldLeader(ctx)
 			return nil
 		case errors.Is(err, timeout.ErrExpired):

@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/routes"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
@@ -54,6 +55,7 @@ func TestHowADeploymentEnds(t *testing.T) {
 	const (
 		failed, succeeded, unknown = cluster.ReleaseFailed, cluster.ReleaseSucceeded, cluster.ReleaseInterrupted
 		waits, oldLeader, noLeader = cluster.ReleaseRollingOut, "old leader", "no leader"
+		oldLeaderToKey             = "old leader, to a deploy key"
 		cause                      = "shop.test returns 500"
 	)
 	type states = []cluster.ReleaseState
@@ -66,6 +68,7 @@ func TestHowADeploymentEnds(t *testing.T) {
 	}{
 		"election":      {responses: states{waits, noLeader, succeeded}, ok: true, reported: succeeded, once: "Waiting"},
 		"old leader":    {responses: states{oldLeader}, ok: true, reported: succeeded, once: "went unchecked"},
+		"deploy key":    {responses: states{oldLeaderToKey}, ok: true, reported: succeeded, once: "went unchecked"},
 		"old successor": {responses: states{waits, oldLeader}, reported: unknown, once: "cannot tell"},
 		"no quorum":     {responses: states{noLeader}, rollsBack: true, reported: unknown, once: "not be rolled back"},
 		"Ctrl-C":        {responses: states{waits}, reported: unknown, once: "The deployment continues"},
@@ -92,6 +95,8 @@ func TestHowADeploymentEnds(t *testing.T) {
 				switch state {
 				case oldLeader:
 					apierror.Write(w, apierror.New(http.StatusNotFound, "page not found"))
+				case oldLeaderToKey:
+					apierror.Write(w, routes.Refusal(&cluster.Grant{Name: "ci"}, r))
 				case noLeader:
 					apierror.Write(w, apierror.Unavailable("no leader"))
 				default:

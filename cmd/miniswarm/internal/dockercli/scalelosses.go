@@ -9,7 +9,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -39,7 +38,7 @@ func (r *recordingClient) scaleLosses(ctx context.Context, id string, next *swar
 	scaling := fmt.Sprintf("Warning: scaling %s from %d to %d deletes", next.Name, from, to)
 	onlyLosses := url.Values{"losses": {"1"}}
 	switch paths, err := daemonclient.Read[[]string](ctx, r.APIClient, api.AnonymousData, onlyLosses, id); {
-	case apierror.NoSuchRoute.Caused(err), apierror.KeyMayNot.Caused(err): // such a leader keeps no such data
+	case daemonclient.LacksRoute(err): // such a leader keeps no such data
 	case err != nil:
 		return []string{fmt.Sprintf("%s any anonymous volumes and writable files of the removed replicas; %v",
 			scaling, err)}
