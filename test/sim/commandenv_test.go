@@ -104,7 +104,7 @@ func (e *commandEnv) SetContent(
 
 // Registries and dry runs are not simulated.
 
-func (*commandEnv) ResolveImages(context.Context, map[string]string) map[string]bool { return nil }
+func (*commandEnv) ResolveImages(context.Context, map[string]string) map[string]string { return nil }
 
 func (*commandEnv) RegistryLogin(string) (string, error) { return "", errors.ErrUnsupported }
 

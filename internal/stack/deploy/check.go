@@ -148,7 +148,8 @@ func (d *deployment) checkWithLeader(ctx context.Context) error {
 }
 
 func (d *deployment) checkImages(ctx context.Context) error {
-	d.imageProblems = d.missingImages(ctx, d.queryRegistries(ctx))
+	d.digests = d.queryRegistries(ctx)
+	d.imageProblems = d.missingImages(ctx)
 	return ctx.Err()
 }
 
@@ -172,8 +173,8 @@ const tooLarge = "the content is too large"
 var sizeLimits = map[string]string{"secret": "500 KiB", "config": "1000 KiB", "service": "4 MiB"}
 
 // missingImages returns the new images that no node has or can pull, each with its first service. An image that could
-// not be checked gets a warning. found has the images that are known to be in their registries.
-func (d *deployment) missingImages(ctx context.Context, found map[string]bool) []api.Problem {
+// not be checked gets a warning.
+func (d *deployment) missingImages(ctx context.Context) []api.Problem {
 	services := d.specs.Services
 	problems, seen := make([]api.Problem, len(services)), make(map[[2]string]bool)
 	var g errgroup.Group
@@ -185,8 +186,10 @@ func (d *deployment) missingImages(ctx context.Context, found map[string]bool) [
 		isScheduled := spec.Labels[cluster.LabelSchedule] != "" // the daemon would refuse it halfway
 		old, exists := d.deployed[spec.Name]
 		key := [2]string{image, old.ID} // each deployed service may have its own stored credentials
-		if found[image] || seen[key] || image == old.Spec.Labels[compose.LabelImage] ||
-			slices.Contains(d.unbuilt, image) || !exists && !isScheduled && (isOff || d.ResolveImage == "never") {
+		isAvailable := d.digests[image] != "" || image == old.Spec.Labels[compose.LabelImage] ||
+			slices.Contains(d.unbuilt, image)
+		mayComeLater := !exists && !isScheduled && (isOff || d.ResolveImage == "never")
+		if seen[key] || isAvailable || mayComeLater {
 			continue
 		}
 		seen[key] = true

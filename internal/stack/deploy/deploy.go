@@ -32,7 +32,7 @@ type Env interface {
 	// PrintPlan prints what the collected changes would do, and returns the table of the services.
 	PrintPlan(ctx context.Context, release *api.BeginRequest, unbuilt ...string) ([]api.ServiceRow, error)
 	// ResolveImages looks up images in their registries, each with its credentials. The client caches the responses.
-	ResolveImages(ctx context.Context, logins map[string]string) (found map[string]bool)
+	ResolveImages(ctx context.Context, logins map[string]string) (digests map[string]string)
 	// Waiter waits for the services that the client has written so far.
 	Waiter() converge.Waiter
 	// SetContent gives a secret or config new content, or adds that to the dry run.

@@ -49,7 +49,7 @@ type facts struct {
 	objects        map[objectName]storedObject
 	missingVolumes []missingMount
 
-	// underCompose has the project's containers, and composeSources where a takeover finds their data.
+	// underCompose has the project's containers, and composeSources the nodes that have its data.
 	underCompose   api.ComposeResponse
 	composeSources []api.NodeSources
 
@@ -58,6 +58,8 @@ type facts struct {
 	placement api.StackPlacement
 	// unbuilt has the images that a dry run would build for the first time.
 	unbuilt []string
+	// digests has the images that were looked up and found in their registries.
+	digests map[string]string
 	// clusterImages has the images stored in the cluster, if findPushed has had to list them.
 	clusterImages []api.Image
 

@@ -89,7 +89,7 @@ func (s *imageSources) find(ctx context.Context, service, written, buildContext 
 }
 
 func (s *imageSources) registryHas(ctx context.Context, name string) bool {
-	return s.d.env.ResolveImages(ctx, map[string]string{name: s.d.login(name)})[name]
+	return s.d.env.ResolveImages(ctx, map[string]string{name: s.d.login(name)})[name] != ""
 }
 
 func repository(ref string) string {

@@ -60,11 +60,16 @@ func makePlan(f *facts) plan {
 	p.checkProject()
 	p.addFileLines()
 	p.addProblems()
+	var steps []deployStep
+	for _, step := range p.steps(p.waves) {
+		steps = append(steps, p.planService(step))
+	}
+	p.planTakeoverImages(steps)
 	if len(p.plan.refusals) > 0 {
 		return p.plan
 	}
 
-	p.plan.removed = p.pruned()
+	p.plan.removed, p.plan.services = p.pruned(), steps
 	p.planNetworks()
 	for _, spec := range p.specs.Secrets {
 		p.plan.secrets = addContent(p.plan.secrets, f, objectName{"secret", spec.Name}, spec)
@@ -72,10 +77,6 @@ func makePlan(f *facts) plan {
 	for _, spec := range p.specs.Configs {
 		p.plan.configs = addContent(p.plan.configs, f, objectName{"config", spec.Name}, spec)
 	}
-	for _, step := range p.steps(p.waves) {
-		p.plan.services = append(p.plan.services, p.planService(step))
-	}
-	p.keepComposeImages()
 
 	p.noteHostPID()
 	p.noteOldEngine()

@@ -121,13 +121,23 @@ func TestPruneNamesTheDataThatExpires(t *testing.T) {
 }
 
 func TestTakeoverChangesNoImageVersion(t *testing.T) {
-	f, had := shopFacts(t, t.TempDir()), "postgres@sha256:"+strings.Repeat("a", 64)
-	project := &api.ComposeProject{
-		Containers: []api.ComposeContainer{{Service: "db", Image: "postgres", Digests: []string{had}}},
-	}
-	for pulled, isRefused := range map[string]bool{had: false, "postgres": false, "postgres@sha256:b": true} {
-		if err := f.checkImageVersion(project, deployStep{spec: f.declared[0]}, pulled); (err != nil) != isRefused {
-			t.Errorf("%s: got %v", pulled, err)
+	had := "sha256:" + strings.Repeat("a", 64)
+	for inRegistry, want := range map[string]string{
+		had: " postgres:latest@" + had + " ", "": " postgres ", "sha256:b": "another version of postgres",
+	} {
+		f := shopFacts(t, t.TempDir())
+		f.TakeOver, f.deployed, f.digests = true, nil, map[string]string{"postgres": inRegistry}
+		f.underCompose.Projects = []api.ComposeProject{{
+			Name:       "shop",
+			Containers: []api.ComposeContainer{{Service: "db", Image: "postgres", Digests: []string{"postgres@" + had}}},
+		}}
+		p := makePlan(f)
+		got := fmt.Sprint(p.takeover.Steps.Pulls)
+		if len(p.refusals) > 0 {
+			got = fmt.Sprint(p.refusals)
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("with %q in the registry: got %s, want %q", inRegistry, got, want)
 		}
 	}
 }

@@ -82,7 +82,7 @@ func (f *facts) needsLookup(spec swarm.ServiceSpec) bool {
 
 // queryRegistries concurrently looks up the digests that writeService will need. A distant registry takes about a
 // second for each image, which would otherwise be most of an unchanged deployment.
-func (d *deployment) queryRegistries(ctx context.Context) (found map[string]bool) {
+func (d *deployment) queryRegistries(ctx context.Context) (digests map[string]string) {
 	logins := make(map[string]string) // by image
 	for _, spec := range d.specs.Services {
 		if d.needsLookup(spec) {

@@ -87,13 +87,13 @@ func (p *planner) isLeftToTakeover(networkID string) bool {
 }
 
 // composeDigests returns the digests of the image that a new service has under Compose, if its name is the same.
-func (f *facts) composeDigests(project *api.ComposeProject, step deployStep) (digests []string) {
+func (p *planner) composeDigests(step deployStep) (digests []string) {
 	image := step.spec.TaskTemplate.ContainerSpec.Image
-	if project == nil || step.old.ID != "" || strings.Contains(image, "@") {
+	if step.old.ID != "" || strings.Contains(image, "@") {
 		return nil
 	}
-	for _, c := range project.Containers {
-		isPredecessor := c.Service == f.key(step.spec.Name) && c.Image == image && !c.OneOff
+	for _, c := range p.plan.takeover.Project.Containers {
+		isPredecessor := c.Service == p.key(step.spec.Name) && c.Image == image && !c.OneOff
 		for _, ref := range c.Digests {
 			if _, digest, _ := strings.Cut(ref, "@"); isPredecessor && repository(ref) == repository(image) {
 				digests = append(digests, digest)
@@ -103,14 +103,29 @@ func (f *facts) composeDigests(project *api.ComposeProject, step deployStep) (di
 	return digests
 }
 
-// keepComposeImages applies pull_policy as if Compose had made the last deployment, so that no database is upgraded.
-func (p *planner) keepComposeImages() {
-	for i, step := range p.plan.services {
-		digests := p.composeDigests(p.plan.takeover.Project, step)
-		if len(digests) > 0 && p.pullPolicy(step.spec.Name) != compose.PullAlways {
-			c := *step.spec.TaskTemplate.ContainerSpec
-			c.Image = withDigest(c.Image, digests[0])
-			p.plan.services[i].spec.TaskTemplate.ContainerSpec = &c
+// planTakeoverImages keeps the image versions that Compose runs, and refuses a tag that would move. A newer database
+// may convert its files, and then there is no way back.
+func (p *planner) planTakeoverImages(steps []deployStep) {
+	pulls := p.plan.takeover.Steps.Pulls
+	for n, step := range steps {
+		i := slices.IndexFunc(pulls, func(pull api.TakeOverPull) bool { return pull.Service == step.spec.Name })
+		if i < 0 || step.releasesPorts {
+			continue
+		}
+		c, had := *step.spec.TaskTemplate.ContainerSpec, p.composeDigests(step)
+		digest := p.digests[c.Image]
+		switch {
+		case len(had) > 0 && p.pullPolicy(step.spec.Name) != compose.PullAlways:
+			c.Image = withDigest(c.Image, had[0])
+			steps[n].spec.TaskTemplate.ContainerSpec, pulls[i].Image = &c, c.Image
+		case !step.resolvesImage || digest == "": // perhaps only the node has the image
+			pulls[i].Image = c.Image
+		case len(had) > 0 && !slices.Contains(had, digest):
+			p.refuse(fmt.Errorf("cannot take over: %s would get another version of %s than it has under Compose; add "+
+				"'pull_policy: missing' to keep it, or first run 'docker compose up -d --pull always'",
+				step.spec.Name, c.Image))
+		default: // pulling the tag would change what Compose returns to
+			pulls[i].Image = withDigest(c.Image, digest)
 		}
 	}
 }
@@ -129,17 +144,8 @@ func (d *deployment) takeOver(ctx context.Context, p plan) error {
 	if project == nil {
 		return nil
 	}
-	var refusals []error
-	for _, step := range p.services {
-		i := slices.IndexFunc(req.Pulls, func(pull api.TakeOverPull) bool { return pull.Service == step.spec.Name })
-		if i >= 0 && !step.releasesPorts {
-			req.Pulls[i].Image = d.imageToPull(ctx, step)
-			refusals = append(refusals, d.checkImageVersion(project, step, req.Pulls[i].Image))
-			req.Pulls[i].Auth = d.login(req.Pulls[i].Image)
-		}
-	}
-	if err := errors.Join(refusals...); err != nil {
-		return advice.Add(err, "Nothing was stopped.")
+	for i, pull := range req.Pulls {
+		req.Pulls[i].Auth = d.login(pull.Image)
 	}
 	if d.DryRun {
 		fmt.Fprintf(d.env.Err(), "Would take over %s: stop its containers and remove its networks\n",
@@ -151,29 +157,4 @@ func (d *deployment) takeOver(ctx context.Context, p plan) error {
 		return fmt.Errorf("cannot take over: %w", err)
 	}
 	return nil
-}
-
-// imageToPull adds the digest that the service will get. Pulling the tag would change what Compose returns to.
-func (d *deployment) imageToPull(ctx context.Context, step deployStep) string {
-	image := step.spec.TaskTemplate.ContainerSpec.Image
-	if !step.resolvesImage || strings.Contains(image, "@") {
-		return image
-	}
-	found, err := d.env.Client().DistributionInspect(ctx, image, d.login(image))
-	if err != nil { // only the node may have it
-		return image
-	}
-	return withDigest(image, found.Descriptor.Digest.String())
-}
-
-// checkImageVersion refuses a tag that has moved since Compose pulled it. A newer database may convert its files, and
-// then there is no way back.
-func (f *facts) checkImageVersion(project *api.ComposeProject, step deployStep, pulled string) error {
-	image, digest, isResolved := strings.Cut(pulled, "@")
-	had := f.composeDigests(project, step)
-	if !isResolved || len(had) == 0 || slices.Contains(had, digest) {
-		return nil
-	}
-	return fmt.Errorf("cannot take over: %s would get another version of %s than it has under Compose; add "+
-		"'pull_policy: missing' to keep it, or first run 'docker compose up -d --pull always'", step.spec.Name, image)
 }

@@ -107,11 +107,11 @@ func (r *imageResolver) ask(
 }
 
 // ResolveImages looks up several images concurrently, so that the responses are cached when their services are written.
-// It returns the images that were found.
-func (c *recordingCLI) ResolveImages(ctx context.Context, logins map[string]string) map[string]bool {
+// It returns the digests of those that were found.
+func (c *recordingCLI) ResolveImages(ctx context.Context, logins map[string]string) map[string]string {
 	rec := c.recorder()
-	var mu sync.Mutex // guards found
-	found := make(map[string]bool)
+	var mu sync.Mutex // guards digests
+	digests := make(map[string]string)
 	var g errgroup.Group
 	g.SetLimit(daemonclient.ParallelRequests(c.DockerEndpoint().Host))
 	for image, auth := range logins {
@@ -120,13 +120,15 @@ func (c *recordingCLI) ResolveImages(ctx context.Context, logins map[string]stri
 			continue
 		}
 		g.Go(func() error {
-			_, err := rec.images.ask(ctx, rec.APIClient, t.ContainerSpec.Image, auth) // the write warns of an error
+			found, err := rec.images.ask(ctx, rec.APIClient, t.ContainerSpec.Image, auth)
 			mu.Lock()
 			defer mu.Unlock()
-			found[image] = err == nil
+			if err == nil { // the write warns of an error
+				digests[image] = found.Descriptor.Digest.String()
+			}
 			return nil
 		})
 	}
 	_ = g.Wait() // no function returns an error
-	return found
+	return digests
 }
