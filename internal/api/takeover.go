@@ -22,6 +22,8 @@ type ComposeResponse struct {
 	Projects []ComposeProject
 	// Unreachable names the nodes that are Ready, but have not responded.
 	Unreachable []string
+	// Skipped names those that were not asked, because they are down or too old.
+	Skipped []string
 }
 
 // ComposeProject is what one node has of a project.

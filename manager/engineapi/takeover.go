@@ -70,6 +70,11 @@ func findCompose(c Manager, w http.ResponseWriter, r *http.Request, q api.Compos
 			}
 		}
 	}
+	for n := range snap.Nodes() {
+		if !canFindCompose(n) {
+			response.Skipped = append(response.Skipped, nodename.In(snap, n.ID))
+		}
+	}
 	slices.Sort(response.Unreachable)
 	return reply(w, http.StatusOK, response)
 }
@@ -210,7 +215,7 @@ func askComposeHosts[T any](
 	var g errgroup.Group
 	g.SetLimit(composeQueries)
 	for n := range snap.Nodes() {
-		if n.Status.State != swarm.NodeStateReady || n.EngineGone() || !replicadata.AreNamedOn(n) {
+		if !canFindCompose(n) {
 			continue
 		}
 		result := &composeResult[T]{node: n}
@@ -222,6 +227,10 @@ func askComposeHosts[T any](
 	}
 	_ = g.Wait() // no function returns an error
 	return all
+}
+
+func canFindCompose(n *cluster.Node) bool {
+	return n.Status.State == swarm.NodeStateReady && !n.EngineGone() && replicadata.AreNamedOn(n)
 }
 
 // nodeStatus returns the status of a node's refusal, and 0 for other errors.

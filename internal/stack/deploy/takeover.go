@@ -42,7 +42,7 @@ func (d *deployment) findCompose(ctx context.Context) (await func(context.Contex
 		case err != nil && !daemonclient.LacksRoute(err):
 			return fmt.Errorf("cannot check whether the project runs under Docker Compose: %w", advice.FailedRead(err))
 		}
-		if d.underCompose = found; !d.TakeOver {
+		if d.underCompose = found; !d.takeoverFacts().NeedsNodes() {
 			return nil
 		}
 		sources, err := daemonclient.BindSources(ctx, cl, d.takeoverFacts().Question())

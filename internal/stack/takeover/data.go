@@ -17,21 +17,45 @@ import (
 
 // This file makes sure that each service starts on the data of the containers that it replaces.
 
-// Question asks where the services may run, and which nodes have volumes and paths like those of the projects.
+// NeedsNodes reports whether the decision depends on the response to [Facts.Question].
+func (f Facts) NeedsNodes() bool {
+	hasUnchecked := len(f.Unreachable)+len(f.Skipped) > 0
+	return f.Requested || hasUnchecked && len(f.newData()) > 0
+}
+
+// newData returns the volumes and paths that the stack will write, unless it is deployed already.
+func (f Facts) newData() (data []api.ComposeMount) {
+	if f.isDeployed() {
+		return nil
+	}
+	for _, s := range f.Services {
+		for _, m := range s.mounts() {
+			source := api.ComposeMount{Source: sourceOf(m)}
+			if m.Source != "" && !m.ReadOnly && !isSystemPath(source) {
+				data = append(data, source)
+			}
+		}
+	}
+	return data
+}
+
+// Question asks where the services may run, and which nodes have the data of the stack or the projects.
 func (f Facts) Question() api.SourcesRequest {
 	q := api.SourcesRequest{Constraints: make(map[string][]string)}
 	for _, s := range f.Services {
 		q.Constraints[s.Name] = cmp.Or(s.TaskTemplate.Placement, &swarm.Placement{}).Constraints
 	}
+	mounts := f.newData()
 	for _, p := range f.Projects {
 		for _, c := range p.Containers {
-			for _, m := range c.Mounts {
-				if path.IsAbs(m.Source) {
-					q.Paths = append(q.Paths, m.Source)
-				} else {
-					q.Volumes = append(q.Volumes, m.Source)
-				}
-			}
+			mounts = append(mounts, c.Mounts...)
+		}
+	}
+	for _, m := range mounts {
+		if path.IsAbs(m.Source) {
+			q.Paths = append(q.Paths, m.Source)
+		} else {
+			q.Volumes = append(q.Volumes, m.Source)
 		}
 	}
 	return q

@@ -26,7 +26,7 @@ type Facts struct {
 	// Networks are those that the stack creates.
 	Networks []string
 	api.ComposeResponse
-	// Nodes is the response to [Facts.Question]. Only a takeover needs it.
+	// Nodes is the response to [Facts.Question]. See [Facts.NeedsNodes].
 	Nodes []api.NodeSources
 }
 
@@ -80,11 +80,26 @@ func Decide(f Facts) Plan {
 	default:
 		d.warn("nothing is taken over, because no node has containers of Docker Compose project %s", f.Stack)
 	}
-	if len(f.Unreachable) > 0 {
-		d.warn("cannot check whether the project runs under Docker Compose on %s; see 'miniswarm doctor'",
-			strings.Join(f.Unreachable, ", "))
-	}
+	d.checkOtherNodes()
 	return d.Plan
+}
+
+// checkOtherNodes handles the nodes that have a new stack's data, but have not said whether Compose uses it. One that
+// is down or old may stay so for long, and must not block a stack that is deployed again after "stack rm".
+func (d *decider) checkOtherNodes() {
+	const unknown = "%s has data of stack %s, but cannot report whether Docker Compose uses it"
+	data := d.newData()
+	for _, n := range d.Nodes {
+		switch {
+		case !hasAny(n, data):
+		case slices.Contains(d.Unreachable, n.Name):
+			err := fmt.Errorf(unknown, n.Name, d.Stack)
+			d.Refusals = append(d.Refusals, advice.Add(err, "Run 'miniswarm doctor', then deploy again."))
+		case slices.Contains(d.Skipped, n.Name):
+			d.warn(unknown+", because it is down or older than 0.8. If Compose does, run 'miniswarm stack rm %[2]s' now",
+				n.Name, d.Stack)
+		}
+	}
 }
 
 func (d *decider) refuseWithoutFlag(p api.ComposeProject) {

@@ -57,6 +57,9 @@ func newBlog(changes ...change) *blog {
 	for _, c := range changes {
 		c(b)
 	}
+	if !b.NeedsNodes() {
+		b.Nodes = nil
+	}
 	return b
 }
 
@@ -80,6 +83,8 @@ func excluded(b *blog)      { b.Nodes[0].Services = nil }
 func constrained(b *blog)   { b.Nodes[1].Services = nil }
 func sameVolume(b *blog)    { b.Nodes[1].Volumes = []string{"blog_rows"} }
 func down(b *blog)          { b.Nodes[1].Silent = true }
+func hangs(b *blog)         { b.Unreachable = []string{"vm2"} }
+func old(b *blog)           { b.Skipped = []string{"vm2"} }
 func twice(b *blog)         { b.Projects = append(b.Projects, *b.project) }
 func scaled(b *blog)        { b.project.Containers = append(b.project.Containers, *b.db) }
 func covered(b *blog)       { b.mount("db").Target = "/wal" }
@@ -122,6 +127,7 @@ func TestRefusals(t *testing.T) {
 		"paused node":              {[]change{flag, paused}, "accepts no new tasks"},
 		"excluded node":            {[]change{flag, excluded}, "exclude vm1"},
 		"perhaps on a down node":   {[]change{flag, twoNodes, down, noProject}, "vm2 is unreachable"},
+		"perhaps on a busy node":   {[]change{twoNodes, sameVolume, hangs, noProject}, "vm2 has data of stack blog"},
 		"two projects":             {[]change{flag, twice}, "match the stack"},
 		"fewer replicas":           {[]change{flag, scaled}, "deploy.replicas"},
 		"covered volume":           {[]change{flag, onlyAnonymous, covered}, "another mount at /wal"},
@@ -156,6 +162,9 @@ func TestSteps(t *testing.T) {
 			[]change{flag, stopped, deployed, laptop}, "stop [[w] [d] []], lend [], 0 pulls, 0 warnings",
 		},
 		"repeated much later": {[]change{flag, deployed, noProject, twoNodes, down}, nothing},
+		"a busy node":         {[]change{twoNodes, hangs, noProject}, nothing},
+		"a later release":     {[]change{twoNodes, sameVolume, hangs, noProject, deployed}, nothing},
+		"data on an old node": {[]change{twoNodes, sameVolume, old, noProject}, "stop [], lend [], 0 pulls, 1 warnings"},
 		"no project":          {[]change{flag, noProject}, "stop [], lend [], 0 pulls, 1 warnings"},
 	} {
 		p := Decide(newBlog(c.changes...).Facts)
