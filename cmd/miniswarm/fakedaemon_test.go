@@ -207,6 +207,9 @@ func (f *fakeDaemon) routes() http.Handler {
 			_ = json.NewEncoder(w).Encode(v)
 		})
 	}
+	mux.HandleFunc(api.Prefix+"/", func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, `{"message":"page not found"}`, http.StatusNotFound)
+	})
 	mux.HandleFunc("/miniswarm/tasks/{id}/engine/{rest...}", f.window)
 	mux.HandleFunc(api.Record.Path(), func(w http.ResponseWriter, _ *http.Request) {
 		f.mu.Lock()

@@ -46,7 +46,8 @@ type NodeSources struct {
 	ID, Name string
 	// Services are those whose constraints the node meets.
 	Services []string
-	Drained  bool `json:",omitempty"`
+	Drained  bool              `json:",omitempty"`
+	Allowed  cluster.Allowance `json:",omitzero"`
 	// Old is set if its version can neither receive files nor create directories.
 	Old bool `json:",omitempty"`
 	// Silent is set if the node has not responded. Otherwise it has all paths but the Missing ones.

@@ -101,7 +101,7 @@ func TestTakeOverAfterMistakes(t *testing.T) {
 
 	expectParts(t, p.shell("compose stop; ! miniswarm stack deploy"), "is stopped", "anonymous volume /declared")
 	expectParts(t, p.shell("sed 's|restart: always|entrypoint: /missing|' compose.yml >bad.yml\n"+
-		"! miniswarm stack deploy --take-over -c bad.yml blog"), "To go back")
+		"! miniswarm stack deploy --take-over -c bad.yml blog"), "stay stopped. To go back")
 	p.shell("miniswarm stack deploy --take-over")
 	p.write("c")
 

@@ -18,10 +18,12 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
 	"github.com/miniswarm/miniswarm/internal/image/imagebuild"
 	"github.com/miniswarm/miniswarm/internal/rollout/converge"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
+	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 )
 
 // Env is the environment of a deployment. In a dry run, its client collects changes instead of making them.
@@ -78,6 +80,8 @@ type deployment struct {
 	pushed []string
 	// reused has the services that got an existing image, and that --build would build.
 	reused []string
+	// stopped is the Compose project that was taken over.
+	stopped *api.ComposeProject
 	// warned has the warnings that were printed.
 	warned []string
 }
@@ -93,6 +97,8 @@ func (d *deployment) run(ctx context.Context) error {
 		return adviseBuild(d.planAndApply(ctx), d.reused)
 	})
 	switch {
+	case err != nil && d.stopped != nil:
+		return advice.Add(err, "Compose's containers stay stopped. %s", takeover.WayBack(d.name, *d.stopped))
 	case err != nil:
 	case d.Detach, d.Quiet:
 		d.release.edits.print(d.env)

@@ -122,22 +122,32 @@ func TestPruneNamesTheDataThatExpires(t *testing.T) {
 
 func TestTakeoverChangesNoImageVersion(t *testing.T) {
 	had := "sha256:" + strings.Repeat("a", 64)
-	for inRegistry, want := range map[string]string{
-		had: " postgres:latest@" + had + " ", "": " postgres ", "sha256:b": "another version of postgres",
+	for _, c := range []struct {
+		inRegistry string
+		isRunning  bool
+		want       string
+	}{
+		{had, true, "{shop_db postgres:latest@" + had},
+		{had, false, "{shop_db postgres:latest@" + had},
+		{"", true, "{shop_db postgres "},
+		{"sha256:b", true, "another version of postgres"},
+		{"sha256:b", false, "the version that last used its data"},
 	} {
 		f := shopFacts(t, t.TempDir())
-		f.TakeOver, f.deployed, f.digests = true, nil, map[string]string{"postgres": inRegistry}
-		f.underCompose.Projects = []api.ComposeProject{{
-			Name:       "shop",
-			Containers: []api.ComposeContainer{{Service: "db", Image: "postgres", Digests: []string{"postgres@" + had}}},
-		}}
+		f.TakeOver, f.deployed, f.digests = true, nil, map[string]string{"postgres": c.inRegistry}
+		f.composeSources = []api.NodeSources{
+			{Services: []string{"shop_db", "shop_web"}, Allowed: cluster.Allowance{Privileged: true}},
+		}
+		f.underCompose.Projects = []api.ComposeProject{{Name: "shop", Containers: []api.ComposeContainer{
+			{Service: "db", Image: "postgres", Digests: []string{"postgres@" + had}, Running: c.isRunning},
+		}}}
 		p := makePlan(f)
 		got := fmt.Sprint(p.takeover.Steps.Pulls)
 		if len(p.refusals) > 0 {
 			got = fmt.Sprint(p.refusals)
 		}
-		if !strings.Contains(got, want) {
-			t.Errorf("with %q in the registry: got %s, want %q", inRegistry, got, want)
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%+v: got %s", c, got)
 		}
 	}
 }

@@ -87,20 +87,20 @@ func (p *planner) isLeftToTakeover(networkID string) bool {
 }
 
 // composeDigests returns the digests of the image that a new service has under Compose, if its name is the same.
-func (p *planner) composeDigests(step deployStep) (digests []string) {
+func (p *planner) composeDigests(step deployStep) (digests []string, isRunning bool) {
 	image := step.spec.TaskTemplate.ContainerSpec.Image
 	if step.old.ID != "" || strings.Contains(image, "@") {
-		return nil
+		return nil, false
 	}
 	for _, c := range p.plan.takeover.Project.Containers {
 		isPredecessor := c.Service == p.key(step.spec.Name) && c.Image == image && !c.OneOff
 		for _, ref := range c.Digests {
 			if _, digest, _ := strings.Cut(ref, "@"); isPredecessor && repository(ref) == repository(image) {
-				digests = append(digests, digest)
+				digests, isRunning = append(digests, digest), isRunning || c.Running
 			}
 		}
 	}
-	return digests
+	return digests, isRunning
 }
 
 // planTakeoverImages keeps the image versions that Compose runs, and refuses a tag that would move. A newer database
@@ -112,20 +112,25 @@ func (p *planner) planTakeoverImages(steps []deployStep) {
 		if i < 0 || step.releasesPorts {
 			continue
 		}
-		c, had := *step.spec.TaskTemplate.ContainerSpec, p.composeDigests(step)
+		c := *step.spec.TaskTemplate.ContainerSpec
+		had, isRunning := p.composeDigests(step)
 		digest := p.digests[c.Image]
 		switch {
-		case len(had) > 0 && p.pullPolicy(step.spec.Name) != compose.PullAlways:
+		case isRunning && p.pullPolicy(step.spec.Name) != compose.PullAlways:
 			c.Image = withDigest(c.Image, had[0])
 			steps[n].spec.TaskTemplate.ContainerSpec, pulls[i].Image = &c, c.Image
 		case !step.resolvesImage || digest == "": // perhaps only the node has the image
 			pulls[i].Image = c.Image
-		case len(had) > 0 && !slices.Contains(had, digest):
+		case len(had) == 0 || slices.Contains(had, digest): // pulling the tag would change what Compose returns to
+			pulls[i].Image = withDigest(c.Image, digest)
+		case isRunning:
 			p.refuse(fmt.Errorf("cannot take over: %s would get another version of %s than it has under Compose; add "+
 				"'pull_policy: missing' to keep it, or first run 'docker compose up -d --pull always'",
 				step.spec.Name, c.Image))
-		default: // pulling the tag would change what Compose returns to
-			pulls[i].Image = withDigest(c.Image, digest)
+		default: // an earlier stack may have run the newer version on this data
+			p.refuse(fmt.Errorf("cannot take over: the tag of %s has moved since Compose ran it; give %s the version "+
+				"that last used its data:\n    image: %s  # Compose's\n    image: %s  # the newest",
+				c.Image, step.spec.Name, withDigest(c.Image, had[0]), withDigest(c.Image, digest)))
 		}
 	}
 }
@@ -156,5 +161,6 @@ func (d *deployment) takeOver(ctx context.Context, p plan) error {
 	if _, err := daemonclient.Do(ctx, d.env.Client(), http.MethodPost, api.TakeOver.URL(nil, d.name), req); err != nil {
 		return fmt.Errorf("cannot take over: %w", err)
 	}
+	d.stopped = project
 	return nil
 }

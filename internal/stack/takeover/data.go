@@ -82,9 +82,35 @@ func (d *decider) planService(s Service, replicas []api.ComposeContainer) {
 		}
 	}
 	d.Steps.Pulls = append(d.Steps.Pulls, pull)
-	if len(data) > 0 {
+	lacksNode := len(pull.NodeIDs) == 0 && volumeplace.Concurrency(&s.ServiceSpec) > 0
+	switch own := d.projectNode(); {
+	case lacksNode && !own.Allowed.Covers(s.needs()):
+		d.refuse("%s needs a node that allows %q; run 'miniswarm node update --allow %s %s'",
+			s.Name, s.needs(), d.allowanceFor(own), d.Project.Node)
+	case len(data) > 0:
 		d.checkNode(s, data)
+	case lacksNode:
+		d.refuse("no available node meets the constraints of %s, which Compose ignores; change them", s.Name)
 	}
+}
+
+func (d *decider) projectNode() (own api.NodeSources) {
+	for _, n := range d.Nodes {
+		if n.ID == d.Project.NodeID {
+			own = n
+		}
+	}
+	return own
+}
+
+// allowanceFor returns what a node must allow to run the whole stack, beside what it runs now.
+func (d *decider) allowanceFor(n api.NodeSources) cluster.Allowance {
+	words := n.Allowed.String()
+	for _, s := range d.Services {
+		words += "," + s.needs().String()
+	}
+	all, _ := cluster.ParseAllowance(words) // they are valid
+	return all
 }
 
 // planMount reports whether a replica needs the project's node for a mount of its predecessor.
@@ -142,15 +168,12 @@ func (d *decider) lend(s Service, slot int, m api.ComposeMount) bool {
 // checkNode refuses unless the usual placement rules bring the service to its data: either no other node may run it,
 // or it has a single replica, and a named volume or a directory that no other node has.
 func (d *decider) checkNode(s Service, data []api.ComposeMount) {
-	var own api.NodeSources
+	own := d.projectNode()
 	var hasChoice, isAmbiguous bool
 	for _, n := range d.Nodes {
-		if n.ID == d.Project.NodeID {
-			own = n
-		} else if s.mayRunOn(n) {
-			hasChoice = true
+		if n.ID != own.ID {
+			hasChoice, isAmbiguous = hasChoice || s.mayRunOn(n), isAmbiguous || hasAny(n, data)
 		}
-		isAmbiguous = isAmbiguous || n.ID != d.Project.NodeID && hasAny(n, data)
 	}
 	isSingle := volumeplace.Concurrency(&s.ServiceSpec) <= 1 && !volumeplace.OptsOut(&s.ServiceSpec)
 	findsData := s.Mode.Global != nil || isSingle && hasAny(own, data) && !isAmbiguous
@@ -176,8 +199,10 @@ func hasAny(n api.NodeSources, mounts []api.ComposeMount) bool {
 func (s Service) mounts() []mount.Mount { return s.TaskTemplate.ContainerSpec.Mounts }
 
 func (s Service) mayRunOn(n api.NodeSources) bool {
-	return !n.Drained && slices.Contains(n.Services, s.Name)
+	return !n.Drained && slices.Contains(n.Services, s.Name) && n.Allowed.Covers(s.needs())
 }
+
+func (s Service) needs() cluster.Allowance { return cluster.Needs(s.TaskTemplate.ContainerSpec) }
 
 func (s Service) keepsData() bool {
 	isJob := s.Mode.ReplicatedJob != nil || s.Mode.GlobalJob != nil

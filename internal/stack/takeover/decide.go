@@ -186,6 +186,6 @@ func WayBack(stack string, p api.ComposeProject) string {
 		flags += files
 	}
 	return fmt.Sprintf("To go back, run 'miniswarm stack rm --wait %s', then 'docker compose%s up -d --force-recreate' "+
-		"in %s on %s, with the flags that you usually give Compose.",
+		"in %s on %s, with the flags that you usually give Compose. If volumes have moved, move them back first.",
 		stack, flags, cmp.Or(p.Dir, "the project's directory"), p.Node)
 }

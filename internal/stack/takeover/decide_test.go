@@ -93,6 +93,13 @@ func uploaded(b *blog) {
 	b.mount("web").Source = cluster.SentSource("data", "sha256:"+strings.Repeat("0", 64))
 }
 
+func stateless(b *blog) { b.web.Mounts = nil }
+
+func device(b *blog) {
+	b.Nodes[0].Allowed.GPUs = true
+	b.Services["web"].TaskTemplate.ContainerSpec.Labels = map[string]string{cluster.LabelDevices: "/dev/dri"}
+}
+
 func twoNodes(b *blog) {
 	b.Nodes = append(b.Nodes, api.NodeSources{ID: "2", Name: "vm2", Services: b.Nodes[0].Services})
 }
@@ -128,6 +135,8 @@ func TestRefusals(t *testing.T) {
 		"excluded node":            {[]change{flag, excluded}, "exclude vm1"},
 		"perhaps on a down node":   {[]change{flag, twoNodes, down, noProject}, "vm2 is unreachable"},
 		"perhaps on a busy node":   {[]change{twoNodes, sameVolume, hangs, noProject}, "vm2 has data of stack blog"},
+		"a device":                 {[]change{flag, device}, "--allow devices,gpus vm1"},
+		"no node at all":           {[]change{flag, stateless, excluded}, "meets the constraints of blog_web"},
 		"two projects":             {[]change{flag, twice}, "match the stack"},
 		"fewer replicas":           {[]change{flag, scaled}, "deploy.replicas"},
 		"covered volume":           {[]change{flag, onlyAnonymous, covered}, "another mount at /wal"},

@@ -131,32 +131,39 @@ func (s *Store) Return(
 	if err := s.syncing.with(ctx, func() error { return s.load(ctx) }); err != nil {
 		return nil, err
 	}
+	var errs []error
 	for _, l := range s.loansTo(stack) {
 		if slices.Contains(remaining, l.Service) {
 			continue
 		}
-		all, err := s.cfg.Engine.AllContainers(ctx)
-		if err != nil {
-			return nil, err
-		}
-		// Compose finds an anonymous volume only through its container.
-		hasLender := len(usersOf(all, l.Volume)) > 0
-		if node, hasMoved := moved[l.Borrower]; hasMoved && hasLender {
-			return nil, fmt.Errorf("volume %s has moved to %s, so Docker Compose cannot get its data back; save it with "+
-				"'miniswarm volume export' before it expires, then run 'docker compose rm'", l.Borrower, node)
-		}
-		if v := s.knownVolume(l.Borrower); v != nil && hasLender {
-			if err := v.lock.with(ctx, func() error { return v.giveBack(ctx, l.Volume, all) }); err != nil {
-				return nil, fmt.Errorf("return the data of volume %s to Docker Compose: %w", v.name, err)
-			}
-			returned = append(returned, v.name)
-		}
-		home := filepath.Join(s.root, l.Volume)
-		if err := errors.Join(os.Remove(filepath.Join(home, loanFile)), safefile.SyncDir(home)); err != nil {
-			return nil, err
+		isReturned, err := s.endLoan(ctx, l, moved[l.Borrower])
+		if errs = append(errs, err); isReturned {
+			returned = append(returned, l.Borrower)
 		}
 	}
-	return returned, nil
+	return returned, errors.Join(errs...)
+}
+
+func (s *Store) endLoan(ctx context.Context, l loan, movedTo string) (isReturned bool, err error) {
+	all, err := s.cfg.Engine.AllContainers(ctx)
+	if err != nil {
+		return false, err
+	}
+	// Compose finds an anonymous volume only through its container.
+	hasLender := len(usersOf(all, l.Volume)) > 0
+	if movedTo != "" && hasLender {
+		return false, fmt.Errorf("volume %s has moved to %s, so Docker Compose cannot get its data back; save it with "+
+			"'miniswarm volume export' before it expires, then remove only that service with 'docker compose rm SERVICE'",
+			l.Borrower, movedTo)
+	}
+	v := s.knownVolume(l.Borrower)
+	if isReturned = v != nil && hasLender; isReturned {
+		if err := v.lock.with(ctx, func() error { return v.giveBack(ctx, l.Volume, all) }); err != nil {
+			return false, fmt.Errorf("return the data of volume %s to Docker Compose: %w", v.name, err)
+		}
+	}
+	home := filepath.Join(s.root, l.Volume)
+	return isReturned, errors.Join(os.Remove(filepath.Join(home, loanFile)), safefile.SyncDir(home))
 }
 
 func (v *replicaVolume) giveBack(ctx context.Context, lender string, all []container.Summary) error {

@@ -120,7 +120,7 @@ func describePaths(
 func storedSources(snap *cluster.Snapshot, n *cluster.Node, req api.SourcesRequest) api.NodeSources {
 	out := api.NodeSources{
 		ID: n.ID, Name: nodename.In(snap, n.ID), Drained: n.Spec.Availability == swarm.NodeAvailabilityDrain,
-		Old: n.FeatureLevel() < cluster.FeatureProjectMounts.Level, Silent: true,
+		Old: n.FeatureLevel() < cluster.FeatureProjectMounts.Level, Silent: true, Allowed: cluster.Allowed(n),
 	}
 	for _, service := range slices.Sorted(maps.Keys(req.Constraints)) {
 		if meetsConstraints(n, req.Constraints[service]) {
