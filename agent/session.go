@@ -71,6 +71,8 @@ type session struct {
 
 	leaderUnresponsive atomic.Bool   // the leader has timed out, and has sent nothing since
 	searchDue          wakeup.Signal // leaderUnresponsive was set
+	// heartbeatDue is signaled when the leader asks for an extra heartbeat.
+	heartbeatDue wakeup.Signal
 
 	describing sync.Mutex // held while a hello is made and sent, so that an older one cannot overtake it
 	sending    sync.Mutex // held while a message is written
@@ -94,7 +96,8 @@ func newSession(a *Agent, conn net.Conn, leader string, seeks uint64) *session {
 		streams: newLeaderStreams(),
 		periods: make(chan time.Duration, 1),
 
-		searchDue: wakeup.New(),
+		searchDue:    wakeup.New(),
+		heartbeatDue: wakeup.New(),
 	}
 	s.dec = json.NewDecoder(reader{s})
 	return s
@@ -312,6 +315,7 @@ func (s *session) sendHeartbeats(ctx context.Context, period time.Duration) erro
 				period = next
 			}
 			continue
+		case <-s.heartbeatDue:
 		case <-t.C:
 			t.Reset(beat.Until(period))
 		}
@@ -353,6 +357,8 @@ func (s *session) handle(ctx context.Context, m *protocol.ToAgent) error {
 		})
 	case m.LogKeeping != nil:
 		s.a.logRetainer.store.SetLimits(*m.LogKeeping)
+	case m.SendHeartbeat:
+		s.heartbeatDue.Send()
 	case m.StatusAck != nil:
 		s.a.reporter.ack(m.StatusAck.Seq)
 	case m.LogRequest != nil:

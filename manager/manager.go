@@ -200,6 +200,14 @@ func (m *Manager) Unchecked(taskID string) bool {
 	return d != nil && d.Unchecked(taskID)
 }
 
+// Confirmed is [dispatcher.Dispatcher.Confirmed]. Nothing is confirmed if this manager does not lead.
+func (m *Manager) Confirmed() func(nodeID string, wanted time.Time) time.Time {
+	if d := m.Dispatcher(); d != nil {
+		return d.Confirmed()
+	}
+	return func(string, time.Time) time.Time { return time.Time{} }
+}
+
 // Reachability returns whether the raft group reaches a manager. Only the leader knows this for all managers. It is
 // unknown for a new member that does not vote yet: until then the cluster cannot count on it.
 func (m *Manager) Reachability(nodeID string) swarm.Reachability {

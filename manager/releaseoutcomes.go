@@ -34,6 +34,7 @@ func (m *Manager) runReleaseOutcomes(ctx context.Context, dial nodecall.Dial) er
 		}
 	}
 	for beat.Wait(ctx, time.Second) {
+		confirmed := m.Confirmed()
 		snap, now := m.cfg.Store.Snapshot(), m.cfg.Now()
 		for svc := range snap.Services() {
 			if readiness.HasRecovered(snap, svc) {
@@ -49,6 +50,7 @@ func (m *Manager) runReleaseOutcomes(ctx context.Context, dial nodecall.Dial) er
 			continue
 		}
 		for _, stack := range releases.All(snap, now) {
+			stack.Confirmed = confirmed
 			if !stack.AwaitsOutcome() {
 				m.settleRelease(ctx, stack)
 				continue

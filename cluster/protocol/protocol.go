@@ -104,6 +104,8 @@ type ToAgent struct {
 	// Heartbeat responds to a heartbeat at once. A leader that responds to the first one must respond to all. If the
 	// responses stop for several periods, the agent looks for another leader before its own node becomes DOWN.
 	Heartbeat *Heartbeat `json:",omitempty"`
+	// SendHeartbeat asks for an extra heartbeat at once. Agents up to 0.7 ignore it.
+	SendHeartbeat bool `json:",omitempty"`
 }
 
 // Hello opens a session. It is sent again in the same session when the description has changed.

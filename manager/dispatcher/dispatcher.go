@@ -94,6 +94,7 @@ type Dispatcher struct {
 	proxies            proxies
 	rejoinWait         rejoinWait
 	unchecked          sync.Map            // by task id; see Unchecked
+	confirmed          sync.Map            // times by node id; see Confirmed
 	storeStatusFailure logthrottle.Failure // failures to store which nodes are down
 
 	mu       sync.Mutex

@@ -124,6 +124,7 @@ func (s *session) sendSettings(sent *sessionSettings) error {
 	switch {
 	case now.timing != sent.timing, now.usagePeriod != sent.usagePeriod:
 		snap := s.d.cfg.Store.Snapshot()
+		s.confirmation.interval.Store(int64(now.timing.heartbeat()))
 		m.Welcome = &protocol.Welcome{
 			SessionID:       s.id,
 			Node:            snap.Node(s.nodeID),

@@ -68,6 +68,7 @@ type session struct {
 	skipResponse    atomic.Bool   // see respondToHeartbeats
 	resendRoots     atomic.Bool   // the writer has to send the trusted roots again
 	clock           clockOffset
+	confirmation    confirmation
 	wake            chan struct{} // capacity 1; wakes the writer
 	meshDue         chan struct{} // capacity 1; wakes the writer for the routing table only
 	reports         chan protocol.Status
@@ -403,6 +404,7 @@ func (s *session) request(m protocol.ToAgent) {
 // read handles the node's messages. Other goroutines send the responses, so that a node that does not read cannot block
 // the reader.
 func (s *session) read(ctx context.Context) error {
+	s.confirmation.caughtUpAt = time.Now().Add(catchUpTime)
 	for {
 		m, err := s.receive()
 		if err != nil {
@@ -411,6 +413,7 @@ func (s *session) read(ctx context.Context) error {
 		switch {
 		case m.Heartbeat != nil:
 			s.measureClock(m.Heartbeat.Clock)
+			s.confirmTasks(time.Now())
 			s.d.cfg.Counters.Heartbeats.Add(1)
 			wakeup.Send(s.heartbeatDue)
 		case m.Status != nil, m.Hello != nil:
@@ -446,6 +449,7 @@ func (s *session) storeMessage(ctx context.Context, m protocol.FromAgent) error 
 		return s.storeDescription(ctx, m.Hello)
 	}
 	s.d.cfg.Counters.Reports.Add(1)
+	s.confirmation.lastReport = m.Status.Seq
 	select {
 	case s.reports <- *m.Status:
 		return nil

@@ -75,6 +75,7 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 			wake[ev.ID()] = true
 			if ev.New == nil {
 				delete(d.heard, ev.ID())
+				d.confirmed.Delete(ev.ID())
 				delete(d.duplicatesLogged, ev.ID())
 			}
 		case cluster.KindService:

@@ -7,6 +7,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/oneoff"
 	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -28,7 +29,7 @@ func complete(c Control) Manager {
 	return completed{
 		c, partOf[CarrierSource](c, absent{}), partOf[ImageSource](c, absent{}), partOf[UsageSource](c, absent{}),
 		partOf[AutoscaleSource](c, absent{}), partOf[FrameSource](c, absent{}), partOf[ProxyChecker](c, absent{}),
-		partOf[OneOffSource](c, absent{}),
+		partOf[OneOffSource](c, absent{}), partOf[confirmationSource](c, absent{}),
 	}
 }
 
@@ -41,6 +42,7 @@ type completed struct {
 	FrameSource
 	ProxyChecker
 	OneOffSource
+	confirmationSource
 }
 
 func partOf[T any](c Control, otherwise T) T {
@@ -54,6 +56,7 @@ func partOf[T any](c Control, otherwise T) T {
 type absent struct{}
 
 func (absent) Carrier() *volumetransfer.Carrier                            { return nil }
+func (absent) Confirmed() outcome.Confirmed                                { return nil }
 func (absent) OneOffs() *oneoff.Holders                                    { return nil }
 func (absent) Images() *imagestore.Store                                   { return nil }
 func (absent) Usage(func(*usage.History)) bool                             { return false }

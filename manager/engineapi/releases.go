@@ -9,6 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/caller"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 )
 
@@ -63,13 +64,14 @@ func editStack[A any](c Manager, w http.ResponseWriter, r *http.Request, edit fu
 	return reply(w, http.StatusOK, response)
 }
 
-func beginRelease(c Manager, w http.ResponseWriter, r *http.Request, req api.BeginRequest) error {
+func (s *Server) beginRelease(c Manager, w http.ResponseWriter, r *http.Request, req api.BeginRequest) error {
 	before, err := statusesBefore(c, r)
 	if err != nil {
 		return err
 	}
+	confirmed := s.confirmed()
 	return editStack(c, w, r, func(s *releases.Stack) (api.Release, error) {
-		s.Before = before
+		s.Before, s.Confirmed = before, confirmed
 		return s.Begin(req, c.IDs()), nil
 	})
 }
@@ -86,10 +88,11 @@ func reportRelease(c Manager, w http.ResponseWriter, r *http.Request, report api
 }
 
 func (s *Server) rollBackStack(c Manager, w http.ResponseWriter, r *http.Request, req api.RollbackRequest) error {
+	confirmed := s.confirmed()
 	if req.DryRun {
 		return asDryRun(func(c Manager, w http.ResponseWriter, r *http.Request) error {
 			return s.simulations.run(r.Context(), c, func(snap *cluster.Snapshot) error {
-				return dryRunRollback(snap, c.IDs(), w, r, req)
+				return dryRunRollback(snap, confirmed, c.IDs(), w, r, req)
 			})
 		})(c, w, r)
 	}
@@ -101,16 +104,17 @@ func (s *Server) rollBackStack(c Manager, w http.ResponseWriter, r *http.Request
 		}
 	}
 	return editStack(c, w, r, func(s *releases.Stack) (api.RollbackResponse, error) {
-		s.Before = before
+		s.Before, s.Confirmed = before, confirmed
 		return s.RollBack(req, c.IDs())
 	})
 }
 
 func dryRunRollback(
-	snap *cluster.Snapshot, ids cluster.IDs, w http.ResponseWriter, r *http.Request, req api.RollbackRequest,
+	snap *cluster.Snapshot, confirmed outcome.Confirmed, ids cluster.IDs,
+	w http.ResponseWriter, r *http.Request, req api.RollbackRequest,
 ) error {
 	stack := releases.Of(snap, r.PathValue("id"), time.Now())
-	stack.ByKey = restricted(r)
+	stack.ByKey, stack.Confirmed = restricted(r), confirmed
 	response, err := stack.RollBack(req, ids)
 	if err != nil {
 		return err

@@ -23,14 +23,25 @@ import (
 // The CLI uses these endpoints while waiting for a deployment. They also probe domains for the domain check, which
 // compares each domain's HTTP status after a change with its status before.
 
+// confirmationSource is not part of [Manager] for the same reason as [readinessSource].
+type confirmationSource interface{ Confirmed() outcome.Confirmed }
+
+// confirmed must be called before the snapshot is read, which could otherwise lack a crash that preceded a heartbeat.
+func (s *Server) confirmed() outcome.Confirmed {
+	own, _ := s.forwarder.manager()
+	return partOf[confirmationSource](own, absent{}).Confirmed()
+}
+
 // rollouts responds with the state of the rollouts of the services in the query. It leaves out those that do not exist.
-func rollouts(c Manager, w http.ResponseWriter, r *http.Request) error {
+func (s *Server) rollouts(c Manager, w http.ResponseWriter, r *http.Request) error {
+	confirmed := s.confirmed()
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
 	}
 	query := r.URL.Query()
 	options := outcome.Options{FinalOnly: query.Get("patient") == "true", Rollback: query.Get("rollback") == "true"}
+	options.Confirmed = confirmed
 	if since := query.Get("since"); since != "" {
 		options.Since, err = time.Parse(time.RFC3339Nano, since)
 		if err != nil {
@@ -52,11 +63,13 @@ func rollouts(c Manager, w http.ResponseWriter, r *http.Request) error {
 
 // releaseOutcome responds with the state of a release whose command has stored all services.
 func (s *Server) releaseOutcome(c Manager, w http.ResponseWriter, r *http.Request) error {
+	confirmed := s.confirmed()
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
 	}
 	stack := releases.Of(snap, r.PathValue("id"), time.Now())
+	stack.Confirmed = confirmed
 	result, decided := stack.StoredOutcome(r.PathValue("release"))
 	if !decided {
 		s.siteProbes.Advance(r.Context(), c.Dial, snap, stack.NewestID(), stack.WithProbes)

@@ -68,6 +68,8 @@ func (c controlAPI) TaskLogs(
 	return c.p.manager.TaskLogs(ctx, nodeID, req, each)
 }
 
+func (c controlAPI) Confirmed() func(string, time.Time) time.Time { return c.p.manager.Confirmed() }
+
 func (c controlAPI) IDs() cluster.IDs           { return randomIDs }
 func (c controlAPI) Members() []protocol.Member { return c.p.store.Members() }
 func (c controlAPI) Reachability(nodeID string) swarm.Reachability {

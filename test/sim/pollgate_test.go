@@ -53,6 +53,7 @@ func rolloutState(h *host, query url.Values) string {
 	}
 	since, _ := time.Parse(time.RFC3339Nano, query.Get("since")) // the manager reports an error
 	snap, options := p.store.Snapshot(), outcome.Options{Since: since, Rollback: query.Get("rollback") == "true"}
+	options.Confirmed = p.manager.Confirmed()
 	state := fmt.Sprint(snap.Index())
 	for _, id := range query["service"] {
 		if svc := snap.Service(id); svc != nil {

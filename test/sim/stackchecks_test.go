@@ -62,9 +62,23 @@ func (s *stackRun) checkRolledBack(c *stackCommand) {
 	images := imagesOf(target.Services)
 	delete(images, inStack("migrate")) // a rollback leaves it as it is
 	s.checkServices(c, images, true)
-	if v := s.versionOf(images[inStack("web")]); v != nil && (v.defect == webCrashes || v.defect == webIsMissing) {
+	if v := s.brokenVersion(images); v != nil {
 		s.w.violation("S2: %s has rolled back to %s", c.name, v)
 	}
+}
+
+// brokenVersion returns the version of web if it or its own worker is among the images and cannot run, or else nil. The
+// worker of another version was not pruned, and fails no release.
+func (s *stackRun) brokenVersion(images map[string]string) *numberedVersion {
+	v, worker := s.versionOf(images[inStack("web")]), inStack("worker")
+	if v == nil {
+		return nil
+	}
+	hasBrokenWorker := v.defect == workerCrashes && images[worker] == v.images()[worker]
+	if v.defect == webCrashes || v.defect == webIsMissing || hasBrokenWorker {
+		return v
+	}
+	return nil
 }
 
 // checkServices: the services have these images, and after a wait all their replicas have too (S1).
@@ -78,8 +92,9 @@ func (s *stackRun) checkServices(c *stackCommand, images map[string]string, remo
 	}
 	for name, image := range images {
 		svc := snap.ServiceNamed(name)
+		wentBack := isRolledBack(svc) && !svc.UpdateStatus.StartedAt.Before(c.began)
 		switch {
-		case svc != nil && c.options.Detach && isRolledBack(svc): // its failure action was quicker than the command
+		case c.options.Detach && wentBack: // its failure action was quicker than the command
 		case svc == nil, svc.Spec.TaskTemplate.ContainerSpec.Image != image:
 			s.w.violation("S1: %s has not left %s with %s", c.name, name, image)
 		case !c.options.Detach:
@@ -96,7 +111,13 @@ func (s *stackRun) checkReplicas(c *stackCommand, svc *cluster.Service, image st
 			s.w.violation("S1: %s has left task %.4s with %s, want %s", c.name, t.ID, other, image)
 		}
 	}
-	if n, want := len(s.replicasOf(image)), int(*svc.Spec.Mode.Replicated.Replicas); n < want {
+	started := map[int]bool{} // by slot, because restarts of one replica must not stand in for another
+	for t := range c.conn.atLastWrite.Load().TasksOfService(svc.ID) {
+		if t.Spec.ContainerSpec.Image == image && !cluster.Before(t.Status.State, swarm.TaskStateRunning) {
+			started[t.Slot] = true
+		}
+	}
+	if n, want := min(len(started), len(s.replicasOf(image))), int(*svc.Spec.Mode.Replicated.Replicas); n < want {
 		s.w.violation("S1: %s has started %d replicas of %s, want %d", c.name, n, image, want)
 	}
 }
@@ -117,10 +138,16 @@ func imagesOf(specs []swarm.ServiceSpec) map[string]string {
 // checkReleases: a deployment that the history shows as a success is one good version (S1, S2). Rollbacks rely on that.
 func (s *stackRun) checkReleases() {
 	for r := range s.w.newestSnapshot().Releases() {
-		if r.State != cluster.ReleaseSucceeded || r.Found || r.Restores != 0 {
+		if r.State != cluster.ReleaseSucceeded {
 			continue
 		}
 		images := imagesOf(r.Services)
+		if r.Found || r.Restores != 0 { // it may mix versions
+			if v := s.brokenVersion(images); v != nil {
+				s.w.violation("S2: release %d has succeeded with %s", r.Number, v)
+			}
+			continue
+		}
 		maps.DeleteFunc(images, func(name, _ string) bool { return !slices.Contains(r.Deploys, name) }) // not pruned
 		switch v := s.versionOf(images[inStack("web")]); {
 		case v == nil, !maps.Equal(images, v.images()):

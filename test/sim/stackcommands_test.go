@@ -92,9 +92,10 @@ func (s *stackRun) versionOf(webImage string) *numberedVersion {
 
 // stackCommand is a deployment or a rollback.
 type stackCommand struct {
-	name string
-	run  command
-	conn *faultyConnection
+	name  string
+	run   command
+	conn  *faultyConnection
+	began time.Time
 	// version is nil for a rollback.
 	version *numberedVersion
 	options deploy.Options

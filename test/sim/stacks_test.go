@@ -39,6 +39,10 @@ type stackRun struct {
 func (w *world) playStacks(ctx context.Context, o options) (succeeded, commands int) {
 	random := w.random(4)
 	s := &stackRun{w: w, project: drawProject(random), versions: map[string]*numberedVersion{}}
+	if o.script != nil {
+		o.script(ctx, s)
+		return 0, 0
+	}
 	w.trace("project %s", s.project)
 	w.invariants.allStartFirst.Store(s.project.order == startFirst)
 	if random.IntN(4) > 0 { // otherwise the faults hit the first deployment
@@ -95,6 +99,7 @@ func (s *stackRun) playTurn(ctx context.Context, random *rand.Rand) {
 func (s *stackRun) execute(ctx context.Context, c *stackCommand) error {
 	s.mu.Lock()
 	s.began++
+	c.began = time.Now()
 	c.name = fmt.Sprintf("#%d (%s at %s)", s.began, c.name, c.conn.h)
 	s.mu.Unlock()
 	ctx, interrupt := context.WithCancel(ctx)

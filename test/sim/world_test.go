@@ -62,6 +62,8 @@ type options struct {
 	overload func(*world, *rand.Rand)
 	// stacks replaces the clients and the operator by the user of TestStacks, in a cluster with fixed roles.
 	stacks bool
+	// script takes the place of that user and the faults.
+	script func(context.Context, *stackRun)
 }
 
 // world is a simulated cluster with its machines.

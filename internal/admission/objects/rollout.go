@@ -3,6 +3,8 @@ package objects
 import (
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
@@ -18,6 +20,10 @@ func Rollout(snap *cluster.Snapshot, svc *cluster.Service, options outcome.Optio
 		r.Service.ServiceStatus = ServiceStatus(snap, svc)
 	}
 	for t := range snap.TasksOfService(svc.ID) {
+		n := snap.Node(t.NodeID)
+		if isDown := n == nil || n.Status.State == swarm.NodeStateDown; isDown && t.Live() && !t.Wanted() {
+			r.Lost = append(r.Lost, t.Task)
+		}
 		if IsUpToDate(snap, svc, t) {
 			r.Tasks = append(r.Tasks, t)
 			r.Migrating = r.Migrating || outcome.Migrating(snap, svc, t, now)

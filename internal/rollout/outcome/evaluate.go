@@ -38,7 +38,13 @@ type Options struct {
 	Rollback bool
 	// MinUptime is how long replicas must run, if that is longer than the monitor period.
 	MinUptime time.Duration
+	// Confirmed limits the time that counts as uptime. If it is nil, the stored states of tasks count as current.
+	Confirmed Confirmed
 }
+
+// Confirmed returns until when a node has confirmed the stored states of its tasks, or zero if it has not to this
+// leader. wanted is the time that the caller needs.
+type Confirmed = func(nodeID string, wanted time.Time) time.Time
 
 // Rollout is a service at one moment. All times are the leader's.
 type Rollout struct {
@@ -47,6 +53,8 @@ type Rollout struct {
 	Service swarm.Service
 	// Tasks are those with the service's present spec.
 	Tasks []*cluster.Task
+	// Lost are the tasks of any version that were stopped, but have not ended because their nodes are Down.
+	Lost []swarm.Task
 	// Dependencies is as in [CrashRule].
 	Dependencies func() Starts
 	// HistoryLimit is how many tasks the cluster keeps for a replica. It may be nil.

@@ -111,6 +111,10 @@ func newDomain(label string) fact {
 	}
 }
 
+func confirmedUntil(until time.Time) fact {
+	return func(r *Rollout, _ int) { r.Confirmed = func(string, time.Time) time.Time { return until } }
+}
+
 func scale(n uint64) fact {
 	return func(r *Rollout, _ int) { r.Service.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &n} }
 }
@@ -160,6 +164,12 @@ func TestEvaluate(t *testing.T) {
 		"scaled to 0":          {facts{scale(0), during(0, 1, old), runsFrom(1, desired("remove"))}, "", 1},
 		"slow pull":            {facts{has("preparing", 0)}, "", never},
 		"slow start":           {facts{has("starting", 0)}, "", never},
+
+		"its node is silent":          {facts{runsFrom(0), during(0, 9, confirmedUntil(at(4)))}, "", 9},
+		"silent once it is steady":    {facts{runsFrom(0), confirmedUntil(at(5))}, "", 5},
+		"repeated during the silence": {facts{unchanged, runsFrom(-9), during(0, 9, confirmedUntil(at(-8)))}, "", 9},
+		"silent since an election":    {facts{runsFrom(0), during(0, 9, confirmedUntil(time.Time{}))}, "", 9},
+		"unchanged after an election": {facts{unchanged, old, confirmedUntil(time.Time{})}, "", 0},
 
 		"crash loop":                {facts{loop}, ErrKeepsFailing, 20},
 		"fast crash loop":           {facts{fastLoop}, ErrKeepsFailing, 10},

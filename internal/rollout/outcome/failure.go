@@ -73,10 +73,10 @@ func (r evaluation) failure() Failure {
 	policy := svc.Spec.TaskTemplate.RestartPolicy
 	limited := policy != nil &&
 		(policy.Condition == swarm.RestartPolicyConditionNone || policy.MaxAttempts != nil && *policy.MaxAttempts > 0)
+		// A replacement appears at once, even with a restart delay. Updates and jobs have their own rules for failures.
+	mayGiveUp := limited && !IsUpdating(svc) && svc.JobStatus == nil
 	switch {
-	// A replacement appears at once, even with a restart delay. Updates and jobs have their own rules for failures.
-	case limited && !IsUpdating(svc) && svc.JobStatus == nil && quiet >= reactionTime &&
-		slices.ContainsFunc(current, r.failedHere):
+	case mayGiveUp && quiet >= reactionTime && slices.ContainsFunc(current, r.failedHere):
 		return ErrNoRestart
 	case svc.UpdateStatus == nil && slices.ContainsFunc(current, lacksDomainPort) &&
 		domain.CheckPorts(domain.Of(&svc.Spec), nil) != nil: // the task may be older than the domain's port
@@ -85,6 +85,8 @@ func (r evaluation) failure() Failure {
 		return ErrNeedsData
 	case r.FinalOnly:
 		return ""
+	case mayGiveUp && quiet >= blockedTimeout && slices.ContainsFunc(Current(svc, r.tasks), r.isLost):
+		return ErrNoRestart
 	case r.missedReadyTimeout(current, quiet):
 		return ErrNotReady
 	case r.ExitOverdue && slices.ContainsFunc(current, IsStarting): // its node sets no limit for the health check
@@ -97,6 +99,10 @@ func (r evaluation) failure() Failure {
 		return ErrBlocked
 	}
 	return ""
+}
+
+func (r evaluation) isLost(t swarm.Task) bool {
+	return slices.ContainsFunc(r.Lost, func(lost swarm.Task) bool { return lost.ID == t.ID })
 }
 
 // failedHere reports whether a task has ended early during the rollout.
@@ -146,8 +152,15 @@ func (r evaluation) keepsExiting(t swarm.Task) bool {
 // hasUncountedCrashes reports whether a replica is still being restarted, and has lost its first tasks to a task
 // history that is too short to count crashes. Updates and jobs create tasks late for other reasons.
 func (r evaluation) hasUncountedCrashes(t swarm.Task, written time.Time) bool {
-	svc, slot := r.Service, r.slots[SlotIn(r.Service, t)]
-	isShort := r.HistoryLimit != nil && *r.HistoryLimit >= 0 && *r.HistoryLimit <= maxCrashes
+	svc, slot := r.Service, slices.Clone(r.slots[SlotIn(r.Service, t)])
+	slot = slices.DeleteFunc(slot, func(old *cluster.Task) bool { return old.ID != t.ID && r.isLost(old.Task) })
+	tooShort := int64(maxCrashes)
+	for _, lost := range r.Lost {
+		if SlotIn(svc, lost) == SlotIn(svc, t) {
+			tooShort++ // it keeps its place in the history
+		}
+	}
+	isShort := r.HistoryLimit != nil && *r.HistoryLimit >= 0 && *r.HistoryLimit <= tooShort
 	if !isShort || IsUpdating(svc) || svc.JobStatus != nil || len(r.historyOf(t).Crashes) < len(slot)-1 {
 		return false
 	}

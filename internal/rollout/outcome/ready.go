@@ -43,7 +43,7 @@ func (r evaluation) count() Counts {
 			c.Complete++
 		case t.Status.State == swarm.TaskStateRunning && isWanted(t):
 			c.Running++
-			if !Unreachable(t) && svc.JobStatus == nil && r.isSteady(t) {
+			if !Unreachable(t) && svc.JobStatus == nil && r.isSteady(t) && r.isConfirmed(t) {
 				c.Steady++
 			}
 		}
@@ -53,11 +53,28 @@ func (r evaluation) count() Counts {
 
 // isSteady reports whether a task has run long enough to show that it works. r.Since is when the rollout began.
 func (r evaluation) isSteady(t swarm.Task) bool {
-	h := r.historyOf(t)
-	if h.Repeats { // it exits by design, perhaps sooner than the monitor period ends
+	if r.historyOf(t).Repeats { // it exits by design, perhaps sooner than the monitor period ends
 		return true
 	}
-	since := r.latest(t.Status.Timestamp)
+	return !r.Now.Before(r.steadyAt(t))
+}
+
+// isConfirmed reports whether the node of a steady task has confirmed that uptime. Silence may hide a crash.
+func (r evaluation) isConfirmed(t swarm.Task) bool {
+	if r.Confirmed == nil || r.historyOf(t).Repeats {
+		return true
+	}
+	wanted := r.steadyAt(t)
+	until := r.Confirmed(t.NodeID, wanted)
+	if until.IsZero() { // an election must not put in doubt what was steady before the rollout
+		until = r.Since
+	}
+	return !until.Before(wanted)
+}
+
+// steadyAt returns when a running task becomes steady.
+func (r evaluation) steadyAt(t swarm.Task) time.Time {
+	h, since := r.historyOf(t), r.latest(t.Status.Timestamp)
 	predatesChange := t.CreatedAt.Before(r.Since) && !r.Service.UpdatedAt.Before(r.Since)
 	if domainsChanged(r.Service) && predatesChange {
 		since = r.latest(since, r.Service.UpdatedAt)
@@ -66,10 +83,10 @@ func (r evaluation) isSteady(t swarm.Task) bool {
 	needed := max(Monitor(r.Service), r.MinUptime, r.AwaitsExit)
 	// If the replica's last exit was in a task of this rollout, t must outlive that task to rule out the same crash.
 	followsNewExit := h.suspect != nil && !r.latest(h.suspect.CreatedAt).Before(r.Since)
-	if followsNewExit {
+	if wasCrashLoop := len(h.RecentCrashes(r.Now)) > 1; followsNewExit || wasCrashLoop {
 		needed = max(needed, h.recoveryTime())
 	}
-	return r.Now.Sub(since) >= needed && !h.IsCrashLoop(t, 0, r.Now)
+	return since.Add(needed)
 }
 
 // isReady reports whether enough replicas work. update is the state of the rollout's update, if it has one.

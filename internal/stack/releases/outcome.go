@@ -58,7 +58,7 @@ func (s *Stack) servicesOutcome(r *cluster.Release, finalOnly bool) api.ReleaseO
 			return api.ReleaseOutcome{State: cluster.ReleaseFailed, Reason: "service " + name + " was removed"}
 		}
 	}
-	options := outcome.Options{Since: r.CreatedAt, FinalOnly: finalOnly}
+	options := outcome.Options{Since: r.CreatedAt, FinalOnly: finalOnly, Confirmed: s.Confirmed}
 	mustComplete := r.Once
 	if r.State == cluster.ReleaseFailed {
 		options.MinUptime, mustComplete = recoveryUptime, s.migrationsOf(r)

@@ -39,6 +39,8 @@ type Stack struct {
 	Before map[string]int
 	// Probes has the probes of the newest release's domains by URL, from when its services were ready.
 	Probes map[string][]outcome.Probe
+	// Confirmed is as in [outcome.Options].
+	Confirmed outcome.Confirmed
 
 	name string
 	snap *cluster.Snapshot
