@@ -32,6 +32,8 @@ import (
 const (
 	// composeTimeout limits the wait for the nodes. A deployed stack has passed the check before, and waits less.
 	composeTimeout, composeRecheckTimeout = 5 * time.Second, time.Second
+	// returnTimeout includes the removal of the bridges.
+	returnTimeout = 12 * time.Second
 	// composeQueries is how many nodes are asked at a time.
 	composeQueries = 64
 )
@@ -176,7 +178,7 @@ func returnVolumes(c Manager, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), composeTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), returnTimeout)
 	defer cancel()
 	req := func(node string) any { return returnRequest(snap, r.PathValue("id"), node) }
 	returned := []string{}

@@ -120,6 +120,7 @@ func TestTakeOverAfterMistakes(t *testing.T) {
 	p.write("e")
 	p.shell("miniswarm stack deploy --take-over; compose rm --force --volumes; docker volume prune --force")
 	p.write("f")
+	expectNone(t, p.shell("miniswarm stack rm --wait blog >/dev/null; docker network ls"), "blog_default")
 }
 
 // takeOverApplication goes from Compose to a stack and back while a client writes. It logs the client's downtimes.

@@ -128,7 +128,8 @@ func (h Host) networksOf(ctx context.Context, project string) (networks []api.Co
 	for _, n := range own {
 		described := api.ComposeNetwork{ID: n.ID, Name: n.Name}
 		for _, c := range all {
-			if projectOf(c) != project && slices.Contains(networkNames(c), n.Name) {
+			isEndedTask := c.Labels[docker.LabelTaskID] != "" && c.State != container.StateRunning
+			if projectOf(c) != project && !isEndedTask && slices.Contains(networkNames(c), n.Name) {
 				described.Guests = append(described.Guests, path.Base(cmp.Or(append(c.Names, c.ID)...)))
 			}
 		}

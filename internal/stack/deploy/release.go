@@ -52,6 +52,8 @@ type release struct {
 	overtakenBy int
 	edits       edits
 	notes       noteLog
+	// takesOver is set once a node was asked to stop Compose's containers.
+	takesOver bool
 }
 
 // record runs deploy as a release of the stack.

@@ -161,6 +161,10 @@ func (e Interrupted) Unwrap() error { return context.Canceled }
 // whatContinues says what becomes of a deployment whose command ends without an outcome.
 func (r *release) whatContinues() string {
 	text := "Any changes already sent continue, but some services were not deployed; to finish, deploy again."
+	if r.takesOver {
+		text = "The project may be down: Compose's containers were being stopped, and some services were not deployed. " +
+			"To finish, deploy again with --take-over."
+	}
 	if r.written {
 		text = fmt.Sprintf("The deployment continues; 'miniswarm stack history %s' will show its outcome.", r.stack)
 	}

@@ -158,6 +158,7 @@ func (d *deployment) takeOver(ctx context.Context, p plan) error {
 		return nil
 	}
 	fmt.Fprintf(d.env.Err(), "Taking over %s\n%s\n", takeover.Title(*project), takeover.WayBack(d.name, *project))
+	d.release.takesOver = true
 	if _, err := daemonclient.Do(ctx, d.env.Client(), http.MethodPost, api.TakeOver.URL(nil, d.name), req); err != nil {
 		return fmt.Errorf("cannot take over: %w", err)
 	}

@@ -152,9 +152,9 @@ func (s *Store) endLoan(ctx context.Context, l loan, movedTo string) (isReturned
 	// Compose finds an anonymous volume only through its container.
 	hasLender := len(usersOf(all, l.Volume)) > 0
 	if movedTo != "" && hasLender {
-		return false, fmt.Errorf("volume %s has moved to %s, so Docker Compose cannot get its data back; save it with "+
-			"'miniswarm volume export' before it expires, then remove only that service with 'docker compose rm SERVICE'",
-			l.Borrower, movedTo)
+		return false, fmt.Errorf("volume %s has moved to %s, so Docker Compose cannot get its data back; move it back "+
+			"with 'miniswarm volume move' within 7 days, and run this command again. If %[2]s is lost, run "+
+			"'docker compose rm SERVICE' for only that service", l.Borrower, movedTo)
 	}
 	v := s.knownVolume(l.Borrower)
 	if isReturned = v != nil && hasLender; isReturned {

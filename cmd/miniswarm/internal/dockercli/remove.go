@@ -227,8 +227,8 @@ func keptVolumes(before, after []volumelist.Entry) (lines string) {
 			". 'miniswarm volume rm' deletes them, but not the files in host paths.\n"
 	}
 	if len(expiring) > 0 {
-		lines += "Anonymous volumes and uploaded files are deleted in 7 days, and a new deployment starts without them: " +
-			firstFew(expiring) + ". 'miniswarm doctor' says how to keep them.\n"
+		lines += "Anonymous volumes and uploaded files are deleted in 7 days or after three more removals, and a new " +
+			"deployment starts without them: " + firstFew(expiring) + ". 'miniswarm doctor' says how to keep them.\n"
 	}
 	return lines
 }
