@@ -73,7 +73,8 @@ func (r evaluation) failure() Failure {
 	policy := svc.Spec.TaskTemplate.RestartPolicy
 	limited := policy != nil &&
 		(policy.Condition == swarm.RestartPolicyConditionNone || policy.MaxAttempts != nil && *policy.MaxAttempts > 0)
-		// A replacement appears at once, even with a restart delay. Updates and jobs have their own rules for failures.
+
+	// A replacement appears at once, even with a restart delay. Updates and jobs have their own rules for failures.
 	mayGiveUp := limited && !IsUpdating(svc) && svc.JobStatus == nil
 	switch {
 	case mayGiveUp && quiet >= reactionTime && slices.ContainsFunc(current, r.failedHere):
