@@ -19,12 +19,10 @@ const redirect = `<!doctype html>
 <a href="%[1]s">This page has moved.</a>
 `
 
-// addRedirects puts a redirect at the old address of each moved page, in place of the Markdown stub that the repository
-// keeps there.
+// addRedirects puts a redirect at the old address of each moved page.
 func addRedirects(files map[string]string) {
 	for line := range strings.Lines(moved) {
 		if old, now, ok := strings.Cut(strings.TrimSpace(line), " "); ok && old != "#" {
-			delete(files, "docs/"+old+".md")
 			files["docs/"+old+".html"] = fmt.Sprintf(redirect, siteLink(old, now+".html"))
 		}
 	}

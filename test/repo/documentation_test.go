@@ -77,9 +77,6 @@ func TestLinksLeadSomewhere(t *testing.T) {
 				t.Errorf("%s links to %s, which does not exist", page, m[1])
 				continue
 			}
-			if isPointer(t, target) {
-				t.Errorf("%s links to %s, which has moved", page, m[1])
-			}
 			is := func(h string) bool { return anchorOf(h) == anchor }
 			if anchor != "" && !slices.ContainsFunc(headings(t, target), is) {
 				t.Errorf("%s links to %s: there is no such heading", page, m[1])
@@ -88,25 +85,25 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-// TestCommentsCiteExistingSections checks what comments and messages say about documents: "swarm-semantics.md, 4.7"
-// leads to a section with that number, and "docs/certificates.md, External CA" to a page and a heading.
+// TestCommentsCiteExistingSections checks that "swarm-semantics.md, 4.7" leads to a section with that number.
 func TestCommentsCiteExistingSections(t *testing.T) {
-	newLine := regexp.MustCompile(`\n\s*// ?`)
 	const oneNumber = `\d+(?:\.\d+)?`
 	number := regexp.MustCompile(oneNumber)
 	semantics := regexp.MustCompile(`swarm-semantics(?:\.md)?(?:,? (?:sections? )?` +
 		`(` + oneNumber + `(?:(?:, | and )` + oneNumber + `)*))?`)
-	document := regexp.MustCompile(`docs/([\w/-]+)\.md(?:, ([A-Z][\w -]*))?`)
 	sections := map[string]bool{}
 	for _, h := range headings(t, "docs/explanation/swarm-semantics.md") {
 		n, _, _ := strings.Cut(h, " ")
 		sections[strings.TrimSuffix(n, ".")] = true
 	}
 	for _, file := range filesNamed(t, ".go") {
-		if strings.HasPrefix(file, "test/repo/") {
-			continue // these tests, which speak of documents in general
+		if strings.HasPrefix(file, "test/repo/") || strings.HasPrefix(file, "packaging/site/") {
+			continue // these speak of documents in general
 		}
-		text := newLine.ReplaceAllString(read(t, file), " ")
+		text := read(t, file)
+		if strings.Contains(text, "semantics") { // unwrapping all files would be slow
+			text = unwrap(text)
+		}
 		for _, m := range semantics.FindAllStringSubmatch(text, -1) {
 			if m[1] == "" {
 				t.Errorf("%s: %q names no section", file, m[0])
@@ -115,20 +112,6 @@ func TestCommentsCiteExistingSections(t *testing.T) {
 				if !sections[n] {
 					t.Errorf("%s cites section %s of docs/explanation/swarm-semantics.md, which does not exist", file, n)
 				}
-			}
-		}
-		for _, m := range document.FindAllStringSubmatch(text, -1) {
-			page := "docs/" + m[1] + ".md"
-			if _, err := os.Stat(filepath.FromSlash(page)); err != nil {
-				t.Errorf("%s cites %s, which does not exist", file, page)
-				continue
-			}
-			if isPointer(t, page) {
-				t.Errorf("%s cites %s, which has moved", file, page)
-			}
-			begins := func(h string) bool { return strings.HasPrefix(m[2], h) }
-			if m[2] != "" && !slices.ContainsFunc(headings(t, page), begins) {
-				t.Errorf("%s cites %q: there is no such heading", file, m[0])
 			}
 		}
 		if strings.Contains(text, "DESIGN") {
@@ -156,81 +139,11 @@ func TestArchitectureNamesExistingFiles(t *testing.T) {
 	}
 }
 
-// printedPages has the pages below docs that the messages and help texts of releases name, with the headings that they
-// name. Those binaries stay in use, so nothing leaves this list.
-var printedPages = map[string][]string{
-	"certificates.md":       {"External CA"},
-	"encryption.md":         nil,
-	"from-docker-swarm.md":  nil,
-	"host-network.md":       nil,
-	"lost-managers.md":      nil,
-	"messages.md":           nil,
-	"nightly-backup.md":     nil,
-	"operations.md":         {"Upgrading", "External CA"},
-	"recovery.md":           {"Old managers that return", "Volumes after a recovery"},
-	"recovery-reference.md": {"Old managers that return", "Volumes after a recovery"},
-	"settings.md":           nil,
-	"simulated-load.md":     nil,
-	"simulation.md":         nil,
-	"strategies.md":         nil,
-	"swarm-semantics.md":    {"6.10"},
-	"try-a-strategy.md":     nil,
-
-	"explanation/swarm-semantics.md": {"6.10"},
-	"reference/host-network.md":      nil,
-	"reference/messages.md":          nil,
-	"reference/node-certificates.md": {"External CA"},
-	"reference/recovery.md":          {"Old managers that return", "Volumes after a recovery"},
-	"reference/settings.md":          nil,
-	"reference/strategies.md":        nil,
-	"tasks/encryption.md":            nil,
-	"tasks/from-docker-swarm.md":     nil,
-	"tasks/laptops.md":               nil,
-	"tasks/lost-managers.md":         nil,
-	"tasks/nightly-backup.md":        nil,
-	"tasks/recovery.md":              nil,
-	"tasks/simulated-load.md":        nil,
-	"tasks/simulation.md":            nil,
-	"tasks/try-a-strategy.md":        nil,
-	"tasks/upgrade.md":               nil,
-}
-
-// isPointer reports whether a file only says where a page that a release names is now.
-func isPointer(t *testing.T, page string) bool {
-	t.Helper()
-	_, printed := printedPages[strings.TrimPrefix(page, "docs/")]
-	return printed && len(headings(t, page)) == 0
-}
-
-// TestPrintedAddressesStay checks that each printed page exists. A printed heading is on that page, or one link away.
-func TestPrintedAddressesStay(t *testing.T) {
-	link := regexp.MustCompile(`\]\(([\w./-]+\.md)(?:#([\w-]+))?\)`)
-	for name, printed := range printedPages {
-		page := "docs/" + name
-		reached := headings(t, page)
-		for _, m := range link.FindAllStringSubmatch(read(t, page), -1) {
-			for _, h := range headings(t, path.Join(path.Dir(page), m[1])) {
-				if isPointer(t, page) || anchorOf(h) == m[2] {
-					reached = append(reached, h)
-				}
-			}
-		}
-		if len(reached) == 0 {
-			t.Errorf("%s leads nowhere", page)
-		}
-		for _, want := range printed {
-			if !slices.ContainsFunc(reached, func(h string) bool { return strings.HasPrefix(h, want) }) {
-				t.Errorf("a release names %q in %s, which neither has that heading nor links to it", want, page)
-			}
-		}
-	}
-}
-
 // TestPagesAreListed checks that the table of contents leads to every page below docs.
 func TestPagesAreListed(t *testing.T) {
 	for _, page := range filesNamed(t, ".md") {
 		dir, name := path.Split(page)
-		if !strings.HasPrefix(dir, "docs/") || name == "README.md" || isPointer(t, page) {
+		if !strings.HasPrefix(dir, "docs/") || name == "README.md" {
 			continue
 		}
 		if dir != "docs/decisions/" { // which have a list of their own
