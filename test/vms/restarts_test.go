@@ -11,30 +11,24 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// upgrade installs the new package on vm3, while its client keeps opening connections.
+// upgrade installs the new package on vm3, while its client keeps opening connections. A restricted port is
+// closed before and afterward.
 func upgrade(t *testing.T) {
-	const oldRule = "--comment miniswarm -j ACCEPT"
 	const version = `miniswarm version --format '{{range .Server.Components}}{{.Name}} {{println .Version}}{{end}}' |
 		grep ^miniswarm`
-	if rules := vm3.run(t, "iptables -S DOCKER-USER"); !strings.Contains(rules, oldRule) {
-		t.Errorf("the old version has no rule in DOCKER-USER for the upgrade to remove:\n%s", rules)
+	if old := vm3.run(t, version); old == vm1.run(t, version) {
+		t.Errorf("vm3 already runs %s, so there is nothing to upgrade", old)
 	}
+	outside := route{stranger, vm3.ipv4()}
+	outside.assertDropped(t, primePort)
 	withoutDisruption(t, func() {
 		installPackage(t, vm3, "new.deb")
-		vm3.run(t, "dmesg --clear") // the old version causes warnings
 		if got, want := vm3.run(t, version), vm1.run(t, version); got != want {
 			t.Errorf("vm3's daemon is %s, want %s", got, want)
 		}
-		eventually(t, func() error {
-			rules := vm3.run(t, "iptables -S DOCKER-USER; ip6tables-save | sed -n '/^-A DOCKER-USER/p'")
-			if strings.Contains(rules, oldRule) {
-				return fmt.Errorf("the old rules remain:\n%s", rules)
-			}
-			return nil
-		})
-		route{stranger, vm3.ipv4()}.assertDropped(t, primePort)
 		checkJournal(t)
 	})
+	outside.assertDropped(t, primePort)
 }
 
 func restartDaemons(t *testing.T) {
