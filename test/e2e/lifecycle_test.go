@@ -83,7 +83,7 @@ func TestMosquittoLifecycle(t *testing.T) {
 func TestEveryApplicationHasALifecycleTest(t *testing.T) {
 	files, err := filepath.Glob("../../examples/apps/*/compose.yml")
 	if err != nil || len(files) != len(applications) {
-		t.Errorf("%d applications have a week, but there are %q: %v", len(applications), files, err)
+		t.Errorf("%d applications have a lifecycle test, but there are %q: %v", len(applications), files, err)
 	}
 	for name, app := range applications {
 		if app.crashPrints == "" || slices.Contains(app.brokenCauses[:], "") {
