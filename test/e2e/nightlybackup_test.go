@@ -34,7 +34,7 @@ func TestTheNightlyBackupAsPrinted(t *testing.T) {
 		state     = "systemctl show -P SubState miniswarm-backup"
 		dropIn    = "/etc/systemd/system/miniswarm-backup.service.d/"
 	)
-	again := printedBlock(t, "backups.md", "reset-failed")
+	again := printedBlock(t, "reference/backups.md", "reset-failed")
 	h.run(t, "vm1", `miniswarm init --advertise-addr 192.168.77.11 --dispatcher-heartbeat 20s
 		tar -C /mnt/witness -c witness | docker import - witness:1; miniswarm image push witness:1
 		miniswarm service create -q --name db --mount src=data,dst=/data --update-monitor 1s witness:1 /witness

@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// The test follows the recipe of docs/domains.md, with the lab's clients in place of the list there.
+// The test follows the recipe of docs/reference/domains.md, with the lab's clients in place of the list there.
 func TestAKeysSiteStaysClosed(t *testing.T) {
 	c := ownCluster(t, "guards", lab.Options{Nodes: 1, Managers: 1, Cluster: true})
 	c.managers = []string{"vm1"}
@@ -96,7 +96,7 @@ services:
 		t.Errorf("an open site is not reached on the ingress network: %v", err)
 	}
 
-	page, err := os.ReadFile("../../docs/domains.md")
+	page, err := os.ReadFile("../../docs/reference/domains.md")
 	recipe := regexp.MustCompile("(?s)## Protect a site that a key deploys.*?```sh\n(.*?)```").FindSubmatch(page)
 	if recipe == nil {
 		t.Fatalf("the manual has no recipe: %v", err)

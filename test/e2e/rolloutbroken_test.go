@@ -55,7 +55,7 @@ func brokenBehaviors() []rolloutBehavior {
 			cause:   `(status|returns|returned) 500`,
 			runs:    "web:v1", failedVisits: briefOutage,
 		},
-		{ // The recipe of docs/updates.md.
+		{ // The recipe of docs/updates.md, with failure_action: rollback.
 			name: "healthy-not-found",
 			web: rolloutService{
 				domain: "www:8000", replicas: 2, startFirst: true, rollsBack: true, fileCheck: true,

@@ -122,7 +122,7 @@ func (s *rolloutStack) composeService(v rolloutService) composeKeys {
 	}
 	if v.fileCheck {
 		service["healthcheck"] = composeKeys{"test": []string{"CMD", "/behave", "http://127.0.0.1:8000/healthz"},
-			"interval": "5s", "start_period": "1m"} // as in docs/updates.md
+			"interval": "5s", "start_period": "1m"} // as in docs/guide.md
 	}
 	if label, port, ok := strings.Cut(v.domain, ":"); ok {
 		deploy["labels"] = composeKeys{"miniswarm.domain": s.hostname(label) + ":" + port}

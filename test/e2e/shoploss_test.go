@@ -15,7 +15,7 @@ const resticBackup = `"$1" backup --all --key-file "$RESTIC_PASSWORD_FILE" --no-
 const resticRecovery = `restic dump latest miniswarm.tar |
 	"$1" recover --all --from - --key-file "$RESTIC_PASSWORD_FILE"`
 
-// withRestic runs a script on the first manager, with the repository that the guide has made.
+// withRestic runs a script on the first manager, with the repository of the first chapter.
 func (s *shop) withRestic(t *testing.T, script string) string {
 	t.Helper()
 	env := []string{"RESTIC_REPOSITORY=" + s.repository, "RESTIC_PASSWORD_FILE=" + filepath.Join(s.keys, "backup.key"),

@@ -85,11 +85,15 @@ func TestShop(t *testing.T) {
 	}
 }
 
-// The owner follows the guide, and then changes to the private name and the port of the example.
+// The owner creates the cluster, deploys, and creates a repository for backups.
 func (s *shop) firstDeployment(t *testing.T) {
-	s.followGuide(t)
+	s.miniswarm(t, "vm1", "init")
+	s.joinOtherManagers(t)
+	s.write(t, "db_password.txt", "a password\n")
 	s.mustDeploy(t, "1")
 	s.expectVersion(t, "1", 2)
+	s.runScript(t, "vm1", fmt.Sprintf(`cd %q; head -c 24 /dev/urandom | base64 >backup.key
+restic init --no-cache --password-file backup.key --repo %q`, s.keys, s.repository))
 	s.useLaptop(t)
 }
 

@@ -74,7 +74,7 @@ func TestSystemd(t *testing.T) {
 	}
 }
 
-// install follows steps 1 and 2 of docs/guide.md.
+// install follows docs/install.md, with the package.
 func (h *bootedHosts) install(t *testing.T) {
 	h.onBoth(t, `ufw allow proto tcp to any port 22,80,443,2377; ufw allow 4789/udp; ufw --force enable
 		apt-get install -y /mnt/packages/miniswarm_1.0.0_*.deb

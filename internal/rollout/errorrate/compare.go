@@ -1,7 +1,7 @@
 // Package errorrate implements the error rate limit: it decides whether the new replicas of an update fail more
 // requests than the old ones. It has no I/O, clock or goroutines. The orchestrator only gives new replicas time; the
 // leader calls [Evaluate] with the proxies' request counts (tallies), and stores nothing but the result.
-// docs/updates.md has the rules in words.
+// docs/reference/updates.md has the rules in words.
 package errorrate
 
 import (

@@ -79,9 +79,9 @@ func TestMoveWithEveryFaultAtEveryStep(t *testing.T) {
 		table += "\n"
 	}
 	t.Log("\n" + table)
-	manual, err := os.ReadFile("../../../docs/volumes.md")
+	manual, err := os.ReadFile("../../../docs/reference/volumes.md")
 	if err != nil || !strings.Contains(string(manual), table) {
-		t.Errorf("docs/volumes.md does not have this table (%v)", err)
+		t.Errorf("docs/reference/volumes.md does not have this table (%v)", err)
 	}
 }
 
