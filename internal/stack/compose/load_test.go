@@ -89,7 +89,7 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 		{"x-a: {80: b}", "f:4: services.web.x-a: the key 80 must be a string"},
 		{"extends:", "f:4: services.web.extends: must be"},
 		{"cpus: all", `f:4: services.web.cpus: invalid number "all"`},
-		{"<<: 1", "f:3: map merge requires"},
+		{"<<: 1", "f:4: map merge requires"},
 		{"restart: never", `f:4: services.web.restart: unknown restart policy "never"`},
 		{"deploy: {mode: all}", `f:4: services.web.deploy.mode: unknown mode "all"`},
 		{"deploy: {mode: global, replicas: 1}", "f:4: services.web.deploy.replicas: replicas can only"},

@@ -1,8 +1,8 @@
 package inputfile
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"regexp"
 	"slices"
@@ -72,8 +72,11 @@ func parseDocuments(text string) (roots []*yaml.Node, err error) {
 // lineAndCause matches the first line that an error of the parser names, and its cause.
 var lineAndCause = regexp.MustCompile(`line (\d+)(?:, column \d+)?: (?:line \d+(?:, column \d+)?: )?(.*)`)
 
-// WithLine returns an error of a parser with the line that its text names.
+// WithLine returns an error of a parser with the line that it names.
 func WithLine(err error) *Error {
+	if e, ok := errors.AsType[*yaml.LoadError](err); ok {
+		return &Error{Line: cmp.Or(e.ContextMark.Line, e.Mark.Line), Text: e.Message}
+	}
 	e := &Error{Text: strings.TrimPrefix(err.Error(), "yaml: ")}
 	if m := lineAndCause.FindStringSubmatch(e.Text); m != nil {
 		e.Line, _ = strconv.Atoi(m[1]) // 0 stands for an unknown line
@@ -90,8 +93,8 @@ const maxParsedBytes = 2 << 20
 func syntaxError(text string, err error) error {
 	e, lines := WithLine(err), strings.SplitAfter(text, "\n")
 	valid := len(lines) - 1
-	if i := strings.LastIndex(err.Error(), "line "); i >= 0 {
-		_, _ = fmt.Sscanf(err.Error()[i:], "line %d", &valid) // without a number, the search begins at the end
+	if cause, ok := errors.AsType[*yaml.LoadError](err); ok && cause.Mark.Line > 0 {
+		valid = cause.Mark.Line
 	}
 	for n, budget := min(valid, len(lines)-1), maxParsedBytes; n >= 0; n-- {
 		beginning := strings.Join(lines[:n], "")
