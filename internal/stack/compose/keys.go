@@ -135,7 +135,7 @@ var Keys = []Key{
 	newKey("services.*.devices", Added, ifNodeAllows),
 	newKey("services.*.gpus", Added, ifNodeAllows),
 	newKey(pidPath, Added, "only [`host`](#host-pid-namespace); other values are ignored"),
-	newKey(exposePath, Added, "opens nothing; a new replica [must listen](../updates.md) on those of the TCP ports "+
+	newKey(exposePath, Added, "opens nothing; a new replica [must listen](updates.md) on those of the TCP ports "+
 		"(at most 64) on which the last good version did"),
 
 	newKey("services.*.external_links", Ignored, "connect both services to the same external network"),
