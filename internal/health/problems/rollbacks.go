@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
+	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // This file reports automatic rollbacks and failed releases (deployments of a stack) as problems. A finding's subject
@@ -53,8 +54,12 @@ func historiesOf(snap *cluster.Snapshot) map[string][]*cluster.Release {
 // leftByRollback reports whether a service is a migration that has failed before its stack was rolled back. A rollback
 // must not run it again, so it stays failed, although the application is whole.
 func leftByRollback(snap *cluster.Snapshot, s *cluster.Service, history []*cluster.Release) bool {
-	if len(history) == 0 || history[0].Restores == 0 || !slices.Contains(history[0].Once, s.Spec.Name) ||
-		s.UpdateStatus == nil || s.UpdateStatus.State != swarm.UpdateStatePaused {
+	if len(history) == 0 || history[0].Restores == 0 || !slices.Contains(history[0].Once, s.Spec.Name) {
+		return false
+	}
+	// A failure after the monitor period does not pause the update.
+	isPaused := s.UpdateStatus != nil && s.UpdateStatus.State == swarm.UpdateStatePaused
+	if !isPaused && len(orchestrator.EndedReplicas(snap, s).GivenUp) == 0 {
 		return false
 	}
 	for t := range snap.TasksOfService(s.ID) {

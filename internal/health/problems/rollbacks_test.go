@@ -132,6 +132,24 @@ func TestAFailedMigrationIsNoProblemAfterTheRollback(t *testing.T) {
 	}
 }
 
+// A migration that fails after the monitor period pauses no update.
+func TestASlowMigrationIsNoProblemAfterTheRollback(t *testing.T) {
+	for restores, isProblem := range []bool{true, false} {
+		s, task := &cluster.Service{}, &cluster.Task{}
+		s.ID, s.Spec.Name, s.Spec.Labels = "s", "migrate", map[string]string{stacklabel.Key: "shop"}
+		s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
+		s.Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+		s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateCompleted}
+		task.ID, task.ServiceID, task.Slot, task.Spec = "t", "s", 1, s.Spec.TaskTemplate
+		task.Status.State, task.DesiredState = swarm.TaskStateFailed, swarm.TaskStateShutdown
+		r := &cluster.Release{ID: "r", Stack: "shop", Restores: restores, Once: []string{"migrate"}}
+		snap := snapshot(t, now, cluster.CreateOf(s), cluster.CreateOf(task), cluster.CreateOf(r))
+		if list := Stored(snap, nil, now); (len(list) > 0) != isProblem {
+			t.Errorf("restores %d: %+v", restores, list)
+		}
+	}
+}
+
 func TestAPausedUpdateNamesItsCauseAndRelease(t *testing.T) {
 	s, task := &cluster.Service{}, &cluster.Task{}
 	s.ID, s.Spec.Name, s.Spec.Labels = "s", "web", map[string]string{stacklabel.Key: "shop"}
