@@ -116,7 +116,7 @@ func TestGroupsAfterAnUpgrade(t *testing.T) {
 	c.untilPrinted(t, "doctor", `split_site,\s+split_worker\s+\(shared\s+volume\s+split_files\)`)
 	out, after := deploy()
 	expectNone(t, out, "Updating")
-	expectParts(t, out, "the data is on several nodes", "data in directory /etc/everywhere")
+	expectParts(t, out, "the data is on several nodes", "host path /etc/everywhere, stays on "+before[0].host)
 	expectSameContainers(t, before, after)
 
 	c.typed(t, "service update --force edge_app")

@@ -22,6 +22,8 @@ var rules = []rule{
 	{regexp.MustCompile(`\b[0-9a-f]{64}\b`), "HEXID"},
 	{regexp.MustCompile(`\b[0-9a-z]{25}\b`), "ID"},
 	{regexp.MustCompile(`unix://\S*\.sock\b`), "unix://SOCKET"},
+	// After a failed start, the CLI of Docker 20.10 logs this unless it exits first.
+	{regexp.MustCompile(`time="\S+" level=error msg="error waiting for container: context canceled"\n?`), ""},
 	// 2026-11-25T15:05:43.123456789Z and 2026-11-25 15:05:43.123456789 +0000 utc
 	{regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z| \+0000 (UTC|utc))`), "TIME"},
 	{regexp.MustCompile(`(?i)\b(\d+|about an?|less than a) (second|minute|hour)s?( ago)?`), "AGO"},
