@@ -36,7 +36,7 @@ var variableText = [][2]string{
 	{`(?m)^(Waiting|Still waiting|Ctrl-C undoes|A manual rollback|  \| .*\(more: ).*\n`, ""},
 	{`SWMTKN-\S+`, "TOKEN"},
 	{`\b([0-9a-z]{25}|[0-9a-f]{12})\b`, "ID"},
-	{`(\d+|About an?|Less than a) (second|minute)s? ago`, "AGO"},
+	{`(?i)(\d+|about an?|less than a) (second|minute)s? ago`, "AGO"},
 	{`\b(\d+m)?[\d.]+ ?m?s\b`, "TIME"},
 	{`~?\b[\d.]+ ?[kKMG]?i?B\b`, "SIZE"},
 	{`linux/\w+`, "PLATFORM"},
@@ -66,13 +66,13 @@ func showsOutput(shown, printed string) bool {
 }
 
 func TestShowsOutput(t *testing.T) {
-	const printed = "Building\ndb   vm1\nRelease 2 succeeded in 12.5s\n"
+	const printed = "Building\nabout a minute ago\ndb   vm1\nRelease 2 succeeded in 12.5s\n"
 	for shown, want := range map[string]bool{
 		"...\ndb  vm1\nRelease 2 succeeded in 6.1s": true,
-		"Building\n...":                     true,
-		"Building":                          false,
-		"...\ndb  vm2\n...":                 false,
-		"...\nRelease 3 succeeded in 12.5s": false,
+		"Building\n3 seconds ago\n...":              true,
+		"Building":                                  false,
+		"...\ndb  vm2\n...":                         false,
+		"...\nRelease 3 succeeded in 12.5s":         false,
 	} {
 		if showsOutput(shown, printed) != want {
 			t.Errorf("%q: want %t", shown, want)
