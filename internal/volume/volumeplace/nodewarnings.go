@@ -147,7 +147,8 @@ func NodeWarnings(snap *cluster.Snapshot, n *cluster.Node, spec *swarm.NodeSpec)
 	if n.Spec.Availability == swarm.NodeAvailabilityDrain && spec.Availability == swarm.NodeAvailabilityActive {
 		warnings = append(warnings, stayingAway(snap, n)...)
 	}
-	return fewOf(warnings)
+	slices.Sort(warnings)
+	return warnings // all of them: replicas that only wait must not hide one that leaves its data behind
 }
 
 // stayingAway names the replicas that have left a node with their volumes. No rebalance brings them back, so two
