@@ -57,8 +57,9 @@ func (d *deployment) gather(ctx context.Context) error {
 	defer cancel()
 	awaitCompose := d.findCompose(ctx)
 	for _, step := range []func(context.Context) error{
-		d.readFeatures, d.readNetworks, d.readExternalObjects, d.readExternalVolumes, d.readHostPIDTasks, awaitCompose,
-		d.refusal, d.placeFiles, d.buildImages, d.findPushed, d.checkWithLeader, d.checkImages, d.refusal,
+		d.readFeatures, d.readNetworks, d.readExternalObjects, d.readExternalVolumes, d.readHostPIDTasks,
+		d.prefetchDigests, awaitCompose, d.refusal,
+		d.placeFiles, d.buildImages, d.findPushed, d.checkWithLeader, d.checkImages, d.refusal,
 	} {
 		if err := step(ctx); advice.ManagersTimedOut(err) {
 			return advice.Add(err, "%s Run 'miniswarm doctor', then deploy again.", d.leftBehind())

@@ -93,6 +93,19 @@ func (d *deployment) queryRegistries(ctx context.Context) (digests map[string]st
 	return d.env.ResolveImages(ctx, logins)
 }
 
+// prefetchDigests fills the client's cache while the nodes look for Compose, so that a redeployment does not wait for
+// both in turn. A build would change which images need a lookup.
+func (d *deployment) prefetchDigests(ctx context.Context) error {
+	hasBuild := func(key string) bool {
+		has, _ := d.stack.HasBuild(key)
+		return has
+	}
+	if len(d.deployed) > 0 && !slices.ContainsFunc(slices.Concat(d.waves...), hasBuild) {
+		d.queryRegistries(ctx)
+	}
+	return ctx.Err()
+}
+
 // login returns the user's credentials for an image's private registry, if --with-registry-auth is given.
 func (d *deployment) login(image string) (auth string) {
 	if d.SendAuth {
