@@ -36,6 +36,8 @@ type space struct {
 	name  string
 	fd    netns.NsHandle
 	calls chan func()
+	// udpDials is used only on the thread of the namespace.
+	udpDials int
 }
 
 func newSpace(t testing.TB, name string) *space {
@@ -409,11 +411,20 @@ func (c connTo) Write(b []byte) (int, error) { return c.p.WriteTo(b, c.to) }
 // testTimeout bounds the wait for something that is expected to happen.
 const testTimeout = wait.Limit
 
+// UDP clients use these ports in turn. The kernel picks one at random, and so may repeat one that is still tracked.
+// That would continue the old flow instead of starting a new one.
+const firstUDPPort, udpPorts = 20000, 10000
+
 // dial connects from a namespace.
 func (s *space) dial(network string, to string) (net.Conn, error) {
 	var conn net.Conn
 	err := s.do(func() (err error) {
-		conn, err = net.DialTimeout(network, to, testTimeout)
+		dialer := net.Dialer{Timeout: testTimeout}
+		if strings.HasPrefix(network, "udp") {
+			dialer.LocalAddr = &net.UDPAddr{Port: firstUDPPort + s.udpDials%udpPorts}
+			s.udpDials++
+		}
+		conn, err = dialer.Dial(network, to)
 		return err
 	})
 	if err == nil {
