@@ -21,7 +21,9 @@ func Rollout(snap *cluster.Snapshot, svc *cluster.Service, options outcome.Optio
 	}
 	for t := range snap.TasksOfService(svc.ID) {
 		n := snap.Node(t.NodeID)
-		if isDown := n == nil || n.Status.State == swarm.NodeStateDown; isDown && t.Live() && !t.Wanted() {
+		isDown := n == nil || n.Status.State == swarm.NodeStateDown
+		shouldStop := t.Live() && !t.Wanted()
+		if isDown && shouldStop {
 			r.Lost = append(r.Lost, t.Task)
 		}
 		if IsUpToDate(snap, svc, t) {

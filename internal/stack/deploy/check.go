@@ -188,7 +188,8 @@ func (d *deployment) missingImages(ctx context.Context) []api.Problem {
 		key := [2]string{image, old.ID} // each deployed service may have its own stored credentials
 		isAvailable := d.digests[image] != "" || image == old.Spec.Labels[compose.LabelImage] ||
 			slices.Contains(d.unbuilt, image)
-		mayComeLater := !exists && !isScheduled && (isOff || d.ResolveImage == "never")
+		needsNoRegistry := isOff || d.ResolveImage == "never"
+		mayComeLater := !exists && !isScheduled && needsNoRegistry
 		if seen[key] || isAvailable || mayComeLater {
 			continue
 		}

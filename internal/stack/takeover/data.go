@@ -20,7 +20,8 @@ import (
 // NeedsNodes reports whether the decision depends on the response to [Facts.Question].
 func (f Facts) NeedsNodes() bool {
 	hasUnchecked := len(f.Unreachable)+len(f.Skipped) > 0
-	return f.Requested || hasUnchecked && len(f.newData()) > 0
+	mayShareData := hasUnchecked && len(f.newData()) > 0
+	return f.Requested || mayShareData
 }
 
 // newData returns the volumes and paths that the stack will write, unless it is deployed already.
