@@ -201,20 +201,22 @@ func (h *bootedHosts) rebootTwice(t *testing.T) {
 	h.onBoth(t, "ufw status | grep 'Status: active'; miniswarm doctor --local | fails grep 'at boot'")
 }
 
-// rebootOne reboots a node with an anonymous volume, whose replica could also run on the other node.
+// rebootOne reboots a node with anonymous volumes, whose replicas could also run on the other node. The single replica
+// is pinned, and the others wait only because it is a reboot.
 func (h *bootedHosts) rebootOne(t *testing.T) {
-	const file = "/proc/$(docker inspect -f {{.State.Pid}} $(docker ps -q --filter name=cache_db))/root/data/rows"
+	const files = "$(docker inspect -f /proc/{{.State.Pid}}/root/data/rows $(docker ps -q --filter name=cache_))"
 	h.run(t, "vm1", `miniswarm node update --availability pause vm1
-		echo 'services: {db: {image: "witness:1", volumes: [/data]}}' >cache.yml
+		echo 'services: {db: &db {image: "witness:1", volumes: [/data]}, pool: {<<: *db, scale: 2}}' >cache.yml
 		miniswarm stack deploy -c cache.yml cache
 		miniswarm node update --availability active vm1`)
 	// Without its daemon, the node stays away until it is Down, however fast it boots.
-	h.run(t, "vm2", "echo kept >"+file+"; touch /run/rebooting; systemctl disable miniswarm miniswarm.socket")
+	h.run(t, "vm2", "echo kept | tee "+files+"; touch /run/rebooting; systemctl disable miniswarm miniswarm.socket")
 	_, _ = h.try(t.Context(), "vm2", "systemctl reboot") // the reboot may end the login first
 	h.awaitBoot(t)
-	h.await(t, "vm1", "miniswarm service ps --no-trunc cache_db | grep 'it is rebooting'")
+	h.await(t, "vm1", `miniswarm stack ps --no-trunc cache | tee tasks
+		grep 'cache_db.*waits for node vm2' tasks; grep 'cache_pool.*it is rebooting' tasks`)
 	h.run(t, "vm2", "systemctl enable --now miniswarm")
-	h.await(t, "vm2", "grep kept "+file+"; docker ps | grep shop_db")
+	h.await(t, "vm2", "test $(cat /dev/null "+files+" | grep -c kept) = 3; docker ps | grep shop_db")
 	h.run(t, "vm1", "miniswarm stack rm --wait cache")
 }
 
