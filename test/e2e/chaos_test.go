@@ -115,6 +115,8 @@ type chaos struct {
 	backup     *chaosBackup          // the latest
 	partitions map[string]int        // how many separate each host now
 	violations []string
+	// keptReplaced has the hosts on which an import has said that it keeps the old files of /srv/created.
+	keptReplaced []string
 }
 
 // stepState collects what the checks need to know about the events of a step.

@@ -44,6 +44,11 @@ func (c *chaos) commandIn(ctx context.Context, e chaosEvent, dir string, wrapper
 	if strings.Contains(out, "\ngoroutine ") {
 		c.violate(checkEffect, "'%s' has crashed", r.line)
 	}
+	if strings.Contains(out, "kept as /srv/created.replaced-") {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.keptReplaced = append(c.keptReplaced, c.facts["created node"])
+	}
 	return r
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
@@ -56,6 +57,9 @@ func (c *chaos) checkNoStackOn(ctx context.Context, host string) error {
 	kept := []string{"existing[^/]*", chaosStack}
 	if c.facts["created node"] == host {
 		kept = append(kept, "created")
+	}
+	if slices.Contains(c.keptReplaced, host) {
+		kept = append(kept, `created\.replaced-[^/]*`)
 	}
 	// Docker keeps the anonymous volumes of a container that a person removes, or that a crash leaves half created.
 	// They must have no records.

@@ -288,8 +288,9 @@ func Import(l Leader, w http.ResponseWriter, r *http.Request) error {
 	if err := j.planImport(snap, info, archive, i.Replace); err != nil {
 		return err
 	}
-	if i.Host, _ = volumecopy.FindHostPath(snap, i.Volume); i.Host.IsUsers() && i.Replace {
-		j.warn("Volume %s is the %s. What is there now is kept as %s.", i.Volume, i.Host, i.Host.KeptAs("TIME"))
+	i.Host, _ = volumecopy.FindHostPath(snap, i.Volume)
+	if kept := info.Directory.KeptAs; kept != "" && i.Replace {
+		j.warn("What volume %s has now is kept as %s.", i.Volume, kept)
 	}
 	return j.run(w, r, func(link *volumecopy.Link) (volumecopy.Result, error) {
 		work, cancel := context.WithCancel(context.WithoutCancel(link.Context()))

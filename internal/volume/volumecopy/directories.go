@@ -77,6 +77,8 @@ type DirectoryInfo struct {
 	FileSystem uint64 `json:",omitempty"`
 	// EngineFree is the free space beside the engine's volumes, where an export makes its copy.
 	EngineFree int64 `json:",omitempty"`
+	// KeptAs is where an import would keep the files that are there now, "" if it would keep none.
+	KeptAs string `json:",omitempty"`
 	// Known is not set by an older node that has ignored the path in a request.
 	Known bool
 }

@@ -269,6 +269,9 @@ func (c *conversation) inspectDirectory(v volume) (volumecopy.DirectoryInfo, err
 		return nil
 	}
 	info.EngineFree, _ = treecopy.Free(c.disk.volumes)
+	if !isVacant(v.dir) && !c.mayDelete(v, record{Import: true}) {
+		info.KeptAs = v.host.KeptAs("TIME")
+	}
 	switch st, err := os.Stat(v.dir); {
 	case err != nil, v.host.File != st.Mode().IsRegular(), v.host.File == st.IsDir():
 		info.CannotRead = fmt.Sprintf("the %s is missing; restore it first", v.host)
