@@ -183,3 +183,21 @@ func TestRemovalWaitsUntilTheEngineReleasesAVolume(t *testing.T) {
 	w.b.with(func() { w.b.releasesLate = true })
 	must(t, w.Remove(t.Context(), "b", "db"))
 }
+
+func TestInspectSaysWhetherAnImportKeepsADirectory(t *testing.T) {
+	w := newDirectoryWorld(t)
+	expect := func(want string) {
+		t.Helper()
+		info, err := w.InspectPath(t.Context(), "b", createdAt(w.dir), true)
+		if err != nil || info.Directory.KeptAs != want {
+			t.Errorf("it would be kept as %q, want %q; error: %v", info.Directory.KeptAs, want, err)
+		}
+	}
+	expect("")
+	w.fill(w.dir, "never moved")
+	expect(w.dir + ".replaced-TIME")
+
+	must(t, os.RemoveAll(w.dir))
+	must(t, w.arrive("1", false))
+	expect("")
+}
