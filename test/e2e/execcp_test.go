@@ -49,7 +49,8 @@ func (c *testCluster) run(ctx context.Context, t *testing.T, host string, in io.
 // Every manager runs commands in any replica and copies files to and from it, as docker exec and docker cp do on the
 // replica's own node.
 func TestReach(t *testing.T) {
-	c := ownCluster(t, "reach", lab.Options{Nodes: 4, Managers: 3, Cluster: true})
+	// A hundred commands at once use all CPU time. Beside other labs, nodes would miss their deadlines.
+	c := soleCluster(t, "reach", lab.Options{Nodes: 4, Managers: 3, Cluster: true}, "witness")
 	c.managers, c.workers = []string{"vm1", "vm2", "vm3"}, []string{"vm4"}
 	c.waitAllReady(t)
 	ctx := t.Context()
