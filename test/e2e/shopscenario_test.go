@@ -67,12 +67,15 @@ var shopChapters = []struct {
 // the owner gives up by going on from a standby copy.
 func TestShop(t *testing.T) {
 	s := newShop(t)
+	defer func() {
+		if t.Failed() {
+			t.Log(s.tryMiniswarm(t, s.leader(), "stack", "ps", "shop"))
+			t.Log(s.tryMiniswarm(t, s.leader(), "service", "logs", "--tail", "20", "shop_worker"))
+		}
+	}()
 	for _, chapter := range shopChapters {
 		began := time.Now()
 		passed := t.Run(chapter.name, func(t *testing.T) { chapter.play(s, t) })
-		if !passed {
-			t.Log(s.tryMiniswarm(t, s.leader(), "stack", "ps", "shop"))
-		}
 		if passed && s.customer == nil { // the shop has opened
 			s.customer = startCustomer(t, s.sites())
 		}

@@ -8,11 +8,12 @@ import database
 
 async def main():
     carrier = pathlib.Path("/carrier").read_text().strip()
-    async with database.pool() as db:
-        while True:
-            for order in await db.fetch("update orders set shipped = true where not shipped returning id"):
-                print("shipped order", order["id"], "by", carrier)
-            await asyncio.sleep(1)
+    # The pool is never closed: that can wait forever for a connection that broke while Postgres was stopping.
+    db = await database.pool()
+    while True:
+        for order in await db.fetch("update orders set shipped = true where not shipped returning id"):
+            print("shipped order", order["id"], "by", carrier)
+        await asyncio.sleep(1)
 
 
 asyncio.run(main())
