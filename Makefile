@@ -141,7 +141,7 @@ chaos: EVENTS = 20
 chaos: ## Play random events on three real engines: SEEDS=n new seeds, or from SEED=n on, with EVENTS=n each; SCRIPT=file replays (needs root; installs dependencies)
 	scripts/setup.sh test-gate
 	@echo "out/chaos gets each run's commands and their output."
-	$(ON_ENGINE) $(LAB_TEST) -timeout 0 -parallel 3 -v ./test/e2e -run '^TestChaos$$' -chaos.out "$$PWD/out/chaos" \
+	$(ON_ENGINE) $(LAB_TEST) -timeout 0 -parallel 2 -v ./test/e2e -run '^TestChaos$$' -chaos.out "$$PWD/out/chaos" \
 		-chaos.seed $(SOAK_SEED) -chaos.seeds $(SEEDS) -chaos.events $(EVENTS) \
 		$(if $(SCRIPT),-chaos.script "$$(realpath -m "$(SCRIPT)")") | grep --line-buffered -Ev '^=== | level=|==> daemon|^ *$$'
 
