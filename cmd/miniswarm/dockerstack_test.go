@@ -100,6 +100,7 @@ func (rec *recorder) sorted() []string {
 func TestStackDeployWritesTheSameAsDocker(t *testing.T) {
 	t.Setenv("FROM_ENV", "from the environment")
 	t.Setenv("EMPTY", "")
+	t.Setenv("D", "") // only Docker's loader fills in "D=" from the environment
 	t.Setenv("PASSWORD_FILE", "../../cmd/miniswarm/testdata/corpus/files/key")
 	t.Setenv("IMAGE", "registry.local/web:2")
 	t.Setenv("HOME", t.TempDir())
