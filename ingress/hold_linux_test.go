@@ -139,9 +139,11 @@ func TestHeldConnectionsReachTheSuccessor(t *testing.T) {
 				// An exited replica leaves the routes before its successor runs. SYNs that wait for its address
 				// fail when ARP gives up, which only a hold that is still in place can hide.
 				c.route()
-				wait.For(t, "ARP gives up", func() bool {
-					return !strings.Contains(h.run("ip", "neigh", "show", starting.back.String()), "INCOMPLETE")
-				})
+				for _, node := range c.hosts { // each one resolves the address for its own clients
+					wait.For(t, "ARP gives up on "+node.name, func() bool {
+						return !strings.Contains(node.run("ip", "neigh", "show", starting.back.String()), "INCOMPLETE")
+					})
+				}
 			}
 			c.held = nil
 			c.route(successor)
