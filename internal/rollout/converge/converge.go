@@ -130,6 +130,12 @@ func (w Waiter) watchTasks(
 			displaying = nil
 		case <-tick.C:
 		}
+		// After a slow poll a tick is always due, and the select above sees the display's end only by chance.
+		select {
+		case <-displaying:
+			displaying = nil
+		default:
+		}
 		states, err := AskLeader(ctx, out.notice, func() (map[string]state, error) { return w.states(ctx, []string{id}) })
 		s, exists := states[id]
 		svc, current := s.service, outcome.NewestBySlot(s.tasks)
