@@ -23,7 +23,7 @@ var (
 type connection struct {
 	h     *host
 	polls pollGate
-	// refusal describes the first response with an error, other than a conflict of versions.
+	// refusal describes the first response with an error that commands do not expect.
 	refusal atomic.Pointer[string]
 }
 
@@ -51,12 +51,20 @@ func (c *connection) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, req.Context().Err()
 	case p.ctx.Err() != nil:
 		return nil, errReset
-	case rec.Code >= http.StatusBadRequest && !strings.Contains(rec.Body.String(), "out of sequence"):
+	case rec.Code >= http.StatusBadRequest && !isExpectedError(req, rec):
 		text := fmt.Sprintf("%s %s at %s: %d %s", req.Method, req.URL.Path, c.h, rec.Code, bytes.TrimSpace(rec.Body.Bytes()))
 		c.h.w.trace("%s", text)
 		c.refusal.CompareAndSwap(nil, &text)
 	}
 	return responseTo(req, rec), nil
+}
+
+// isExpectedError reports whether a request has only lost a race with the cluster. A rollback to fewer replicas can
+// remove a failed task before the command asks for its output.
+func isExpectedError(req *http.Request, rec *httptest.ResponseRecorder) bool {
+	versionConflict := strings.Contains(rec.Body.String(), "out of sequence")
+	logsOfRemovedTask := rec.Code == http.StatusNotFound && strings.HasSuffix(req.URL.Path, "/logs")
+	return versionConflict || logsOfRemovedTask
 }
 
 func responseTo(req *http.Request, rec *httptest.ResponseRecorder) *http.Response {
