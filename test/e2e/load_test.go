@@ -18,8 +18,12 @@ import (
 // a health check, because a container without one gets requests before its process listens.
 func TestUnderLoad(t *testing.T) {
 	c := sharedCluster(t)
+	// The prime service computes GOMAXPROCS requests at a time, and refuses others after three seconds. With room for
+	// every user, the result does not depend on the machine's speed.
+	const usersOfEachKind = 4
+	roomForAll := fmt.Sprint("GOMAXPROCS=", 2*usersOfEachKind)
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "p", "--replicas", "3", "--publish", "80:8000",
-		"--limit-cpu", "0.5", c.prime+":h1")
+		"--limit-cpu", "0.5", "--env", roomForAll, c.prime+":h1")
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "3", "--publish", "8080:8000",
 		c.witness+":h1")
 	c.waitRunning(t, "p", 3)
@@ -100,7 +104,7 @@ func TestUnderLoad(t *testing.T) {
 			for i, fresh := range []bool{false, true} {
 				cfg := loadgen.Config{
 					Balance:        loadgen.RoundRobin,
-					Users:          4,
+					Users:          usersOfEachKind,
 					ThinkMin:       20 * time.Millisecond,
 					ThinkMax:       100 * time.Millisecond,
 					Timeout:        30 * time.Second,
