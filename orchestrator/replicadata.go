@@ -254,13 +254,21 @@ func endedHolder(tx *draft, sl *slot) *cluster.Task {
 	return replicadata.Holder(tx.snap, sl.obj, slices.DeleteFunc(slices.Clone(sl.tasks), (*cluster.Task).Wanted))
 }
 
-// replicaDataPaths returns where the running replicas of a service have data in replica volumes, or "".
+// replicaDataPaths returns where the running replicas of a service may have data in replica volumes, or "". Unwritten
+// volumes count, because some programs save their data only when they stop.
 func replicaDataPaths(snap *cluster.Snapshot, s *cluster.Service) string {
-	if replicadata.Kept(snap, s) {
-		for t := range snap.TasksOfService(s.ID) {
-			if paths := dataPaths(snap, t); t.Running() && paths != "" {
-				return paths
+	if !replicadata.Kept(snap, s) {
+		return ""
+	}
+	for t := range snap.TasksOfService(s.ID) {
+		var paths []string
+		for _, v := range replicadata.Volumes(t) {
+			if !v.Config || !replicadata.AreNamedOn(snap.Node(replicadata.Home(t))) {
+				paths = append(paths, v.Target)
 			}
+		}
+		if t.Running() && len(paths) > 0 {
+			return strings.Join(paths, ", ")
 		}
 	}
 	return ""

@@ -60,6 +60,22 @@ func TestAReplicaPrefersItsReplicaVolumes(t *testing.T) {
 	}
 }
 
+// Redis first writes when the move stops it, and by then its successor has started empty.
+func TestAReplicaWithAnUnwrittenVolumeIsNotRebalanced(t *testing.T) {
+	s, holder := simWithReplicaVolumes(t, "deployed", "")
+	task := *s.state.Snapshot().Task(holder)
+	task.Labels = replicadata.WithPaths(nil, []string{"/data"}, nil)
+	s.commit(cluster.UpdateOf(&task))
+	node := *s.state.Snapshot().Node(task.NodeID) // an older one does not report writes
+	node.Description = cluster.WithFeatureLevel(node.Description, cluster.CurrentFeatureLevel)
+	s.commit(cluster.UpdateOf(&node))
+
+	snap := s.state.Snapshot()
+	if moves := Rebalance(snap, s.now, []*cluster.Service{snap.Service("db")}).Moves; len(moves) != 0 {
+		t.Errorf("%d replicas move, want none", len(moves))
+	}
+}
+
 func TestAReplicaWaitsBrieflyForTheEngineWithItsReplicaVolumes(t *testing.T) {
 	for away, want := range map[time.Duration]string{replicaDataGrace / 2: "n2", 2 * replicaDataGrace: "n1"} {
 		s, holder := simWithReplicaVolumes(t, "deployed", "")
