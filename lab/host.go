@@ -17,7 +17,7 @@ import (
 // Time limits for the steps of a start. On an idle machine each step takes less than a tenth.
 const (
 	bootTimeout   = 20 * time.Second
-	engineTimeout = 60 * time.Second
+	engineTimeout = 3 * time.Minute // an engine restarts all its containers before it responds
 	daemonTimeout = 30 * time.Second
 	endTimeout    = 5 * time.Second
 )
