@@ -51,7 +51,7 @@ func (c *connection) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, req.Context().Err()
 	case p.ctx.Err() != nil:
 		return nil, errReset
-	case rec.Code >= http.StatusBadRequest && !isExpectedError(req, rec):
+	case rec.Code >= http.StatusBadRequest && !c.isExpectedError(req, rec):
 		text := fmt.Sprintf("%s %s at %s: %d %s", req.Method, req.URL.Path, c.h, rec.Code, bytes.TrimSpace(rec.Body.Bytes()))
 		c.h.w.trace("%s", text)
 		c.refusal.CompareAndSwap(nil, &text)
@@ -61,9 +61,11 @@ func (c *connection) RoundTrip(req *http.Request) (*http.Response, error) {
 
 // isExpectedError reports whether a request has only lost a race with the cluster. A rollback to fewer replicas can
 // remove a failed task before the command asks for its output.
-func isExpectedError(req *http.Request, rec *httptest.ResponseRecorder) bool {
+func (c *connection) isExpectedError(req *http.Request, rec *httptest.ResponseRecorder) bool {
 	versionConflict := strings.Contains(rec.Body.String(), "out of sequence")
-	logsOfRemovedTask := rec.Code == http.StatusNotFound && strings.HasSuffix(req.URL.Path, "/logs")
+	_, rest, _ := strings.Cut(req.URL.Path, "/tasks/")
+	taskID, isTaskLog := strings.CutSuffix(rest, "/logs")
+	logsOfRemovedTask := rec.Code == http.StatusNotFound && isTaskLog && c.h.w.newestSnapshot().Task(taskID) == nil
 	return versionConflict || logsOfRemovedTask
 }
 
