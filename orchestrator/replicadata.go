@@ -38,11 +38,21 @@ func holderFor(tx *draft, s *service, t *cluster.Task) *cluster.Task {
 	return replicadata.Holder(tx.snap, s.obj, tx.tasksOf(s, t.Slot, nil))
 }
 
-// dataPaths returns where a task has written data. A node of 0.7 does not say, so there all paths count.
+// dataPaths returns where a task has written data.
 func dataPaths(snap *cluster.Snapshot, t *cluster.Task) string {
+	return pathsOf(snap, t, replicadata.Volume.HasData)
+}
+
+// possibleDataPaths includes unwritten volumes, because some programs, such as Redis, save their data when they stop.
+func possibleDataPaths(snap *cluster.Snapshot, t *cluster.Task) string {
+	return pathsOf(snap, t, func(v replicadata.Volume) bool { return !v.Config })
+}
+
+// pathsOf lists the task's replica volumes that match. A node of 0.7 does not report writes, so there all do.
+func pathsOf(snap *cluster.Snapshot, t *cluster.Task, matches func(replicadata.Volume) bool) string {
 	var paths []string
 	for _, v := range replicadata.Volumes(t) {
-		if v.HasData() || !replicadata.AreNamedOn(snap.Node(replicadata.Home(t))) {
+		if matches(v) || !replicadata.AreNamedOn(snap.Node(replicadata.Home(t))) {
 			paths = append(paths, v.Target)
 		}
 	}
@@ -55,6 +65,10 @@ func isWorthWaitingFor(snap *cluster.Snapshot, holder *cluster.Task) bool {
 
 // withReplicaVolumes adds a preference for the node with the task's replica volumes to v, unless v leaves no choice.
 func (pc *placer) withReplicaVolumes(s *service, t *cluster.Task, v volumeplace.Destination) volumeplace.Destination {
+	if old := lastWriter(pc.tx, s, t); old != nil && v.Node != old.NodeID && v.Wait == "" {
+		return volumeplace.Destination{Wait: fmt.Sprintf("the previous task is still stopping on node %s, and may save "+
+			"data in %s", hostname(pc.tx.nodes[old.NodeID]), possibleDataPaths(pc.tx.snap, old))}
+	}
 	if v.Node != "" || v.Wait != "" {
 		return v
 	}
@@ -82,6 +96,21 @@ func (pc *placer) withReplicaVolumes(s *service, t *cluster.Task, v volumeplace.
 		v.Wait = waitReason(n, "the data in "+dataPaths(pc.tx.snap, t))
 	}
 	return v
+}
+
+// lastWriter returns the predecessor of t if it is stopping on a drained node, and would pin the replica there by
+// writing now. Otherwise it returns nil. t cannot start before that task has stopped anyway (stopwait.go).
+func lastWriter(tx *draft, s *service, t *cluster.Task) *cluster.Task {
+	old := tx.task(t.Replaces)
+	if old == nil || !waitsFor(t, old) || possibleDataPaths(tx.snap, old) == "" {
+		return nil
+	}
+	n := tx.nodes[old.NodeID]
+	isDrained := !n.lost() && !n.keepsTasks()
+	if isDrained && isStoppingOn(old, n) && replicadata.Waits(tx.snap, s.obj) {
+		return old
+	}
+	return nil
 }
 
 // assignReplicaVolumes returns t with the replica volumes that it gets on a node. s may be nil.
@@ -254,21 +283,14 @@ func endedHolder(tx *draft, sl *slot) *cluster.Task {
 	return replicadata.Holder(tx.snap, sl.obj, slices.DeleteFunc(slices.Clone(sl.tasks), (*cluster.Task).Wanted))
 }
 
-// replicaDataPaths returns where the running replicas of a service may have data in replica volumes, or "". Unwritten
-// volumes count, because some programs save their data only when they stop.
+// replicaDataPaths returns where the running replicas of a service may have data in replica volumes, or "".
 func replicaDataPaths(snap *cluster.Snapshot, s *cluster.Service) string {
 	if !replicadata.Kept(snap, s) {
 		return ""
 	}
 	for t := range snap.TasksOfService(s.ID) {
-		var paths []string
-		for _, v := range replicadata.Volumes(t) {
-			if !v.Config || !replicadata.AreNamedOn(snap.Node(replicadata.Home(t))) {
-				paths = append(paths, v.Target)
-			}
-		}
-		if t.Running() && len(paths) > 0 {
-			return strings.Join(paths, ", ")
+		if paths := possibleDataPaths(snap, t); t.Running() && paths != "" {
+			return paths
 		}
 	}
 	return ""

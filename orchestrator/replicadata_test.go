@@ -60,15 +60,58 @@ func TestAReplicaPrefersItsReplicaVolumes(t *testing.T) {
 	}
 }
 
+// reportWritten sets the paths to which a task with a volume at /data has written.
+func (s *sim) reportWritten(taskID string, written []string) {
+	task := *s.state.Snapshot().Task(taskID)
+	task.Labels = replicadata.WithPaths(task.Labels, []string{"/data"}, written)
+	s.commit(cluster.UpdateOf(&task))
+}
+
+func TestADrainWaitsForWhatAReplicaWritesWhenItStops(t *testing.T) {
+	for _, tc := range []struct {
+		name, then, want string
+		written          []string
+	}{
+		{name: "saves", written: []string{"/data"}, then: "heal db", want: ""},
+		{name: "saves and returns", written: []string{"/data"}, then: "heal db;run 1m;node active n2", want: "n2"},
+		{name: "saves nothing", then: "heal db", want: "n1"},
+		{name: "node fails", then: "node down n2", want: "n1"},
+		{name: "never stops", then: "run 10m", want: "n1"},
+	} {
+		for _, inGroup := range []bool{false, true} {
+			s, holder := simWithReplicaVolumes(t, "deployed", "true")
+			s.reportWritten(holder, nil)
+			if inGroup {
+				s.groupWithDB("true")
+			}
+			s.runScript("node upgrade n2\n\nhang db\n\nnode drain n2\n\nrun 5s")
+			s.reportWritten(holder, tc.written)
+			s.runScript(strings.ReplaceAll(tc.then, ";", "\n\n"))
+			s.run(time.Second)
+			isSeparated := inGroup && s.runsOn("other") != strings.TrimSpace(tc.want+" "+tc.want)
+			if s.runsOn("db") != tc.want || isSeparated {
+				t.Errorf("%s, in a group %t: want db on %q:\n%s%s", tc.name, inGroup, tc.want, s.table("db"), s.table("other"))
+			}
+		}
+	}
+}
+
+// groupWithDB puts the services of simWithReplicaVolumes into one placement group.
+func (s *sim) groupWithDB(stays string) {
+	for _, name := range []string{"db", "other"} {
+		s.setService(name, func(c *cluster.Service) {
+			c.Spec.Labels = map[string]string{
+				stacklabel.Key: "deployed", cluster.LabelStayWithVolumes: stays, cluster.LabelPlacementGroup: `{"Name":"db"}`,
+			}
+		})
+	}
+}
+
 // Redis first writes when the move stops it, and by then its successor has started empty.
 func TestAReplicaWithAnUnwrittenVolumeIsNotRebalanced(t *testing.T) {
 	s, holder := simWithReplicaVolumes(t, "deployed", "")
-	task := *s.state.Snapshot().Task(holder)
-	task.Labels = replicadata.WithPaths(nil, []string{"/data"}, nil)
-	s.commit(cluster.UpdateOf(&task))
-	node := *s.state.Snapshot().Node(task.NodeID) // an older one does not report writes
-	node.Description = cluster.WithFeatureLevel(node.Description, cluster.CurrentFeatureLevel)
-	s.commit(cluster.UpdateOf(&node))
+	s.reportWritten(holder, nil)
+	s.runScript("node upgrade n2") // an older one does not report writes
 
 	snap := s.state.Snapshot()
 	if moves := Rebalance(snap, s.now, []*cluster.Service{snap.Service("db")}).Moves; len(moves) != 0 {
@@ -127,11 +170,7 @@ func (s *sim) beginReboot(node string) {
 func TestAGroupWaitsForARebootOfTheNodeWithAMembersReplicaVolumes(t *testing.T) {
 	for away, want := range map[time.Duration]string{rebootGrace - time.Second: "n2", rebootGrace + time.Second: "n1"} {
 		s, _ := simWithReplicaVolumes(t, "deployed", "")
-		for _, name := range []string{"db", "other"} {
-			s.setService(name, func(c *cluster.Service) {
-				c.Spec.Labels = map[string]string{stacklabel.Key: "deployed", cluster.LabelPlacementGroup: `{"Name":"db"}`}
-			})
-		}
+		s.groupWithDB("")
 		s.beginReboot("n2")
 		s.run(away)
 		s.runScript("node up n2")

@@ -167,6 +167,25 @@ func TestReplicaVolumesPassToTheNextContainer(t *testing.T) {
 	expectNone(t, left, "app_db.0_unwritten", "app_db.0_app-conf", "next")
 }
 
+// Redis is such a program.
+func TestADrainKeepsWhatAReplicaSavesWhenItStops(t *testing.T) {
+	s := newReplicaStack(t, "")
+	c := s.c
+	c.typed(t, "node update --availability drain --wait vm2") // nothing is saved, so the replica moves
+	s.expectNext()
+	c.typed(t, "node update --availability active vm2")
+	c.typed(t, "service update --user 0 --env-add SAVE=/data/dump --env-add DRAIN=2s app_db")
+	expectNone(t, s.expectNext(), "saved-by")
+
+	r := c.run(t.Context(), t, "vm1", nil, "node", "update", "--availability", "drain", "--wait", "vm1")
+	if r.code == 0 {
+		t.Fatalf("the replica has left its data: %+v", r)
+	}
+	expectParts(t, r.err, "app_db.1 cannot run: its volume "+s.volume("data"))
+	c.typed(t, "node update --availability drain --move-volumes --wait vm1")
+	s.expectNext("saved-by")
+}
+
 // upgradeWithData writes under a release, and checks that the running container's data is a volume afterward.
 func upgradeWithData(t *testing.T, release string) *replicaStack {
 	s := newReplicaStack(t, release)

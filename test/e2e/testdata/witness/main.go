@@ -28,7 +28,7 @@
 // for /slow/ takes a second, or as long as its query says. With BROKEN, it is healthy but answers / with the status
 // 500; see brokenStatus for other ways. HANGS is a path to which it never responds. LATE is how long it waits
 // before it listens. The response to /large/ has 200 KB. BIND is the only host to listen on; it may name variables,
-// or be a subnet that has one of its addresses.
+// or be a subnet that has one of its addresses. SAVE is a file that it writes when it stops.
 package main
 
 import (
@@ -275,6 +275,11 @@ func serve() error {
 	}
 	drain, _ := time.ParseDuration(os.Getenv("DRAIN"))
 	time.Sleep(drain)
+	if file := os.Getenv("SAVE"); file != "" {
+		if err := os.WriteFile(file, []byte("saved-by-"+host), 0o600); err != nil {
+			return err
+		}
+	}
 	fmt.Println("stopping")
 	return server.Shutdown(context.Background())
 }
