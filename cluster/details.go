@@ -29,7 +29,7 @@ const (
 	CauseChecked       Cause = "checked"        // it has passed a health check, or responded at its domains
 	CauseListening     Cause = "listening"      // it listens on the ports that were expected
 	CauseNotListening  Cause = "not-listening"  // it is the first of its slot, exposes ports, and has opened none yet
-	CauseVolumeMoving  Cause = "volume-moving"  // it waits for a volume move to finish
+	CauseVolumeMoving  Cause = "volume-moving"  // it waits for a volume move, or for the last writes in a drain
 	CauseVolumeLost    Cause = "volume-lost"    // it waits because the node with its data was removed
 	CauseVolumeMissing Cause = "volume-missing" // it waits because its data has gone from the node
 	CauseExited        Cause = "exited"         // the command of a one-off task has run, and its exit code is not 0

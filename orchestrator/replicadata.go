@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
@@ -65,9 +66,10 @@ func isWorthWaitingFor(snap *cluster.Snapshot, holder *cluster.Task) bool {
 
 // withReplicaVolumes adds a preference for the node with the task's replica volumes to v, unless v leaves no choice.
 func (pc *placer) withReplicaVolumes(s *service, t *cluster.Task, v volumeplace.Destination) volumeplace.Destination {
-	if old := lastWriter(pc.tx, s, t); old != nil && v.Node != old.NodeID && v.Wait == "" {
-		return volumeplace.Destination{Wait: fmt.Sprintf("the previous task is still stopping on node %s, and may save "+
-			"data in %s", hostname(pc.tx.nodes[old.NodeID]), possibleDataPaths(pc.tx.snap, old))}
+	if old := lastWriter(pc.tx, s); old != nil && v.Node != old.NodeID && v.Wait == "" {
+		why := fmt.Sprintf("a task of %s is still stopping on node %s, and may save data in %s",
+			old.ServiceAnnotations.Name, hostname(pc.tx.nodes[old.NodeID]), possibleDataPaths(pc.tx.snap, old))
+		return volumeplace.Destination{Wait: why, Cause: cluster.CauseVolumeMoving}
 	}
 	if v.Node != "" || v.Wait != "" {
 		return v
@@ -98,17 +100,27 @@ func (pc *placer) withReplicaVolumes(s *service, t *cluster.Task, v volumeplace.
 	return v
 }
 
-// lastWriter returns the predecessor of t if it is stopping on a drained node, and would pin the replica there by
-// writing now. Otherwise it returns nil. t cannot start before that task has stopped anyway (stopwait.go).
-func lastWriter(tx *draft, s *service, t *cluster.Task) *cluster.Task {
-	old := tx.task(t.Replaces)
-	if old == nil || !waitsFor(t, old) || possibleDataPaths(tx.snap, old) == "" {
-		return nil
+// lastWriter returns a task that is stopping on a drained node, and would pin s or its placement group there by writing
+// now. It returns nil if there is none, or if the task's replacement no longer waits for it (stopwait.go).
+func lastWriter(tx *draft, s *service) *cluster.Task {
+	members := []*cluster.Service{s.obj}
+	if s.inGroup() {
+		members = tx.volumes.Members(tx.snap, s.group.GroupID)
 	}
-	n := tx.nodes[old.NodeID]
-	isDrained := !n.lost() && !n.keepsTasks()
-	if isDrained && isStoppingOn(old, n) && replicadata.Waits(tx.snap, s.obj) {
-		return old
+	mayWrite := func(t *cluster.Task) bool {
+		n := tx.nodes[t.NodeID]
+		isDrained := !n.lost() && !n.keepsTasks()
+		return isDrained && isStoppingOn(t, n) && possibleDataPaths(tx.snap, t) != ""
+	}
+	isReleased := func(t *cluster.Task) bool { return t.DesiredState == swarm.TaskStateRunning }
+	for _, member := range members {
+		if !replicadata.Waits(tx.snap, member) {
+			continue
+		}
+		tasks := plannedTasks(tx, []*cluster.Service{member})
+		if i := slices.IndexFunc(tasks, mayWrite); i >= 0 && !slices.ContainsFunc(tasks, isReleased) {
+			return tasks[i]
+		}
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
@@ -69,11 +70,13 @@ func (s *sim) reportWritten(taskID string, written []string) {
 
 func TestADrainWaitsForWhatAReplicaWritesWhenItStops(t *testing.T) {
 	for _, tc := range []struct {
-		name, then, want string
-		written          []string
+		name, before, then, want string
+		written                  []string
 	}{
 		{name: "saves", written: []string{"/data"}, then: "heal db", want: ""},
 		{name: "saves and returns", written: []string{"/data"}, then: "heal db;run 1m;node active n2", want: "n2"},
+		{name: "saves after two updates", before: "service db image=app:2;run 1s;service db image=app:3;run 1s",
+			written: []string{"/data"}, then: "heal db", want: ""},
 		{name: "saves nothing", then: "heal db", want: "n1"},
 		{name: "node fails", then: "node down n2", want: "n1"},
 		{name: "never stops", then: "run 10m", want: "n1"},
@@ -84,7 +87,18 @@ func TestADrainWaitsForWhatAReplicaWritesWhenItStops(t *testing.T) {
 			if inGroup {
 				s.groupWithDB("true")
 			}
-			s.runScript("node upgrade n2\n\nhang db\n\nnode drain n2\n\nrun 5s")
+			c := *s.state.Snapshot().Cluster()
+			c.FeatureLevel = cluster.FeatureAllData.Level
+			s.commit(cluster.UpdateOf(&c))
+			s.runScript("node upgrade n2\n\nhang db")
+			s.runScript(strings.ReplaceAll(tc.before, ";", "\n\n"))
+			s.runScript("node drain n2\n\nrun 5s")
+			for task := range s.state.Snapshot().Tasks() {
+				shouldWait := task.Wanted() && (inGroup || task.ServiceID == "db")
+				if shouldWait && statuscode.CauseOf(task) != cluster.CauseVolumeMoving { // with which the mesh holds clients
+					t.Errorf("%s, in a group %t: a task does not wait for the data: %s", tc.name, inGroup, s.describe(task))
+				}
+			}
 			s.reportWritten(holder, tc.written)
 			s.runScript(strings.ReplaceAll(tc.then, ";", "\n\n"))
 			s.run(time.Second)
