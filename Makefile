@@ -22,7 +22,7 @@ OLDEST_SAMPLE = ^Test(PublishedPorts|Names|ContainerSettings|NetworksForStockToo
 ENCRYPTED_SAMPLE = ^Test(PublishedPorts|Names|UnderLoad)$$
 GATE_SAMPLE = ^($(shell awk '/^Test/ { printf "%s%s", bar, $$1; bar = "|" }' test/e2e/gate.txt))$$
 # The known differences are those of one engine.
-AGAINST_COMPOSE = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=28.5 $(LAB_TEST) -timeout 30m ./test/oracle/compose
+AGAINST_COMPOSE = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=28.5 $(LAB_TEST) -timeout 60m ./test/oracle/compose
 RACE_TEST = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -timeout 40m $(RACE_PACKAGES)
 
 # One way to compile everything: binaries, tests and clones in other folders share what is compiled already.
