@@ -187,6 +187,8 @@ type Agent struct {
 	cleaner     *cleaner
 	logRetainer *logRetainer
 	noSession   logthrottle.Failure
+	// lastingStreams outlast their sessions.
+	lastingStreams *leaderStreams
 	// restarting is set by AnnounceRestart.
 	restarting atomic.Bool
 	// descriptionChanges counts the calls of Redescribe.
@@ -235,6 +237,8 @@ func New(cfg Config) (*Agent, error) {
 	triggers, cleanup := dataplane.NewTriggers(), wakeup.New()
 	a.recorder = taskdb.NewRecorder(a.log)
 	a.reporter = newStatusReporter()
+	a.lastingStreams = newLeaderStreams()
+	a.lastingStreams.outlastSession = true
 	a.node = newNodeState(a.recorder)
 	a.describer = newDescriber(cfg.Engine, cfg.Hostname, cfg.TLSInfo, a.log, a.Redescribe)
 	a.describer.hostRanges = cfg.HostRanges
@@ -455,6 +459,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.recorder.Run(recording, db)
 	}()
 	err = g.Wait()
+	a.lastingStreams.wait()
 	a.worker.wait()
 	stop()
 	<-recorded

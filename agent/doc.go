@@ -23,6 +23,7 @@
 //   - leaderstreams.go opens streams on which the leader sends HTTP requests. engineaccess.go serves them: commands in
 //     a task's container, and copying files.
 //   - replicavolumes.go makes volumes of a replica's anonymous volumes and writable files, with package replicastore.
+//   - keepalive.go and reboot.go announce that the daemon stops.
 //   - cleanup.go removes containers, files and networks that are no longer needed.
 //
 // # Independence from the managers

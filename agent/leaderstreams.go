@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 	"github.com/miniswarm/miniswarm/internal/image/hiddenfiles"
@@ -31,11 +32,12 @@ const (
 	streamRequestLimit = 10 * time.Second
 )
 
-// leaderStreams are the streams that the leader has asked for in one session (see [protocol.StreamRequest]). The agent
-// opens each stream, because managers cannot connect to nodes. The leader then sends HTTP requests through it.
+// leaderStreams are the streams that the leader has asked for (see [protocol.StreamRequest]). The agent opens each
+// stream, because managers cannot connect to nodes. The leader then sends HTTP requests through it.
 type leaderStreams struct {
-	wg    sync.WaitGroup
-	slots chan struct{}
+	wg             sync.WaitGroup
+	slots          chan struct{}
+	outlastSession bool
 }
 
 func newLeaderStreams() *leaderStreams { return &leaderStreams{slots: make(chan struct{}, maxStreams)} }
@@ -60,11 +62,45 @@ func (s *leaderStreams) open(ctx context.Context, a *Agent, leader, id string) {
 				"todo", "if a command such as 'miniswarm service exec' failed, repeat it")
 			return
 		}
-		// The stream ends with the session. A TCP user timeout would also end it when its reader pauses.
+		if s.outlastSession {
+			conn = &lastingConn{Conn: conn, awaitSession: func() { a.awaitSession(ctx) }}
+		}
+		// The stream ends with ctx. A TCP user timeout would also end it when its reader pauses.
 		unblock := context.AfterFunc(ctx, func() { _ = conn.Close() })
 		defer unblock()
 		serveConn(ctx, conn, a.streamHandler(), a.log)
 	})
+}
+
+// lastingConn is a stream that outlasts its session. Its output ends only during a session, because the client then
+// asks this node whether the container has exited or the stream broke.
+type lastingConn struct {
+	net.Conn
+	awaitSession func()
+}
+
+// CloseWrite closes the sending side of the connection.
+func (c *lastingConn) CloseWrite() error {
+	c.awaitSession()
+	return upgrade.CloseWrite(c.Conn)
+}
+
+// awaitSession waits until the leader is heard again, or ctx ends.
+func (a *Agent) awaitSession(ctx context.Context) {
+	for since := time.Now(); ; {
+		a.mu.Lock()
+		s := a.session
+		a.mu.Unlock()
+		if s != nil {
+			if s.lastHeard().After(since) {
+				return
+			}
+			s.heartbeatDue.Send() // the leader may have ended the session while this machine was frozen
+		}
+		if !retry.Sleep(ctx, minReconnect) {
+			return
+		}
+	}
 }
 
 func openStream(ctx context.Context, cfg *Config, leader, id string) (net.Conn, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
 // survivorsLimit is how long the first session waits for the engine's list of containers.
@@ -24,7 +25,7 @@ type runningTasks struct {
 	lost map[string]bool
 }
 
-// list returns the ids of the tasks whose containers run and were not told to stop.
+// list returns the ids of the tasks whose containers run and are not about to be stopped.
 func (rt *runningTasks) list(ctx context.Context, w *worker, engine docker.Engine, nodeID string) (ids []string) {
 	w.mu.Lock()
 	runners := slices.Collect(maps.Values(w.tasks))
@@ -32,7 +33,7 @@ func (rt *runningTasks) list(ctx context.Context, w *worker, engine docker.Engin
 	for _, r := range runners {
 		t, st := r.current()
 		hasStartedContainer := isStartingOrRunning(st.State) && !t.Attachment()
-		if hasStartedContainer && t.Wanted() && !r.isRemoved() {
+		if hasStartedContainer && t.Wanted() && !r.isRemoved() && !protocol.Unhealthy(st) {
 			ids = append(ids, t.ID)
 		}
 	}

@@ -365,6 +365,8 @@ func (s *session) handle(ctx context.Context, m *protocol.ToAgent) error {
 		s.logs.start(ctx, s.a, s.send, *m.LogRequest)
 	case m.LogCancel != nil:
 		s.logs.cancel(m.LogCancel.ID)
+	case m.Stream != nil && m.StreamLasts:
+		s.a.lastingStreams.open(s.a.worker.ctx, s.a, s.leader, m.Stream.ID)
 	case m.Stream != nil:
 		s.streams.open(ctx, s.a, s.leader, m.Stream.ID)
 	case m.Welcome != nil:

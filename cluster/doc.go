@@ -16,7 +16,7 @@
 //   - job: a service whose tasks run until they complete: a number of times (slots 0, 1, 2 ...), or once on each node.
 //     Each change of its spec starts another run, a job iteration.
 //   - desired state: the state that managers want a task to reach. State: the state that was observed. Both only move
-//     forward, except that a stop is canceled if an unreachable node returns before its task was replaced.
+//     forward, except that a stop is canceled if an unreachable node returns before the replacement is ready.
 //   - spec version: the version of the service's spec that a task was created from. Tasks with the same spec version
 //     share one template.
 //   - ingress: the network that connects the published ports of every node with the tasks on all nodes.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/stream/keepalive"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -57,6 +58,7 @@ func (m *Manager) newHandler() (http.Handler, error) {
 	mux.Handle(protocol.PathCA+"/", ca)
 	handle("GET "+protocol.PathSession, sessionGuard, http.HandlerFunc(m.serveSession), nodes)
 	handle("GET "+protocol.PathStreams+"/{id}", guard, http.HandlerFunc(m.serveStream), nodes)
+	handle("GET "+keepalive.Path, guard, http.HandlerFunc(m.serveKeepalives), nodes)
 	handle("POST "+protocol.PathAttach, guard, http.HandlerFunc(m.serveAttach), nodes)
 	handle("POST "+protocol.PathMembers, raftGuard, http.HandlerFunc(m.serveRaftJoin), managers)
 	handle(protocol.PathRaft+"/", raftGuard, requireOwnNodeID(allowLongBody(m.cfg.Store.Handler())), managers)
@@ -200,6 +202,16 @@ func (m *Manager) serveStream(w http.ResponseWriter, r *http.Request) {
 	if d, nodeID, ok := m.checkUpgrade(w, r); ok {
 		d.ServeStream(w, r, nodeID, r.PathValue("id"))
 	}
+}
+
+// serveKeepalives receives the keepalives of a node whose daemon is stopping, until its next daemon has a session.
+func (m *Manager) serveKeepalives(w http.ResponseWriter, r *http.Request) {
+	caller, _ := identity.FromContext(r.Context())
+	before := m.cfg.Store.Snapshot().Node(caller.NodeID)
+	m.keepalives.Serve(r.Context(), w, caller.NodeID, func() bool {
+		n := m.cfg.Store.Snapshot().Node(caller.NodeID)
+		return before != nil && n != nil && n.Instance == before.Instance
+	})
 }
 
 // writeError writes an error response in Docker's format.

@@ -95,13 +95,15 @@ func (m *Manager) lead(ctx context.Context, former dispatcher.Former) error {
 		return err
 	}
 	d := dispatcher.New(dispatcher.Config{
-		Store:    m.cfg.Store,
-		Logger:   m.cfg.Logger,
-		IDs:      m.ids,
-		Managers: m.Managers,
-		Former:   former,
-		Period:   m.cfg.HeartbeatPeriod,
-		Counters: &m.counters,
+		Store:     m.cfg.Store,
+		Logger:    m.cfg.Logger,
+		IDs:       m.ids,
+		Managers:  m.Managers,
+		NodeID:    m.cfg.NodeID,
+		Keepalive: m.keepalives.Last,
+		Former:    former,
+		Period:    m.cfg.HeartbeatPeriod,
+		Counters:  &m.counters,
 	})
 	watch := m.cfg.Store.Watch(watchBuffer)
 	defer watch.Close()

@@ -21,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/service/oneoff"
+	"github.com/miniswarm/miniswarm/internal/stream/keepalive"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
@@ -88,6 +89,7 @@ type Manager struct {
 	counters   dispatcher.Counters
 	restarts   restartCount
 	oneOffs    oneoff.Holders
+	keepalives keepalive.Receiver
 	// nodeChanged is set by the orchestrator loop, and taken back by the timed work.
 	nodeChanged atomic.Bool
 	passBegan   atomic.Int64 // when the current pass of the orchestrator loop began, in Unix ns; 0 between passes

@@ -31,9 +31,9 @@
 //
 // # Start and stop
 //
-// Credentials and the store open first. Then the manager, certificate renewal, the data plane and the agent run
-// together. They also stop together, except for the store, which ends after the manager, so that everything that was
-// acknowledged is on disk. The engine and the data plane are closed last.
+// The DNS server starts first and stops last. After it, the store opens. Then the manager, certificate renewal, the
+// data plane and the agent run together. They also stop together, except for the store, which ends after the manager,
+// so that everything that was acknowledged is on disk.
 //
 // Stopping the daemon stops no container and removes no kernel rule: replicas stay reachable until a daemon runs
 // again. Only Leave cleans up, and a removal of the node by the cluster.

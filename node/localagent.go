@@ -19,7 +19,6 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress"
-	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
 	"github.com/miniswarm/miniswarm/internal/load/meter"
 	"github.com/miniswarm/miniswarm/internal/stream/handshakequeue"
@@ -105,7 +104,7 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 	if errors.Is(err, ingress.ErrTaken) {
 		m.logger.Warn("daemon runs without routing mesh", "err", err,
 			"todo", "nothing if that is intended; otherwise stop the other daemon and restart this one")
-		return nil
+		return m.names.Close()
 	}
 	if errors.Is(err, os.ErrPermission) && !strings.Contains(err.Error(), "as root") { // some causes say so themselves
 		return fmt.Errorf("cannot set up the routing mesh: %w; the daemon must run as root to change this machine's "+
@@ -117,7 +116,6 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 	m.mesh, cfg.Mesh, cfg.Listeners = mesh, m.node.metrics.Mesh(mesh), docker.Listeners
 	cfg.ListenAddresses = docker.ListenAddresses
 	mesh.OnUnreachable(proxy.SetUnreachable)
-	m.names = names.New(names.Config{Logger: m.logger})
 	cfg.Names, cfg.WireGuard, cfg.Proxy = m.names, m.wireGuard, proxy
 	cfg.HostRanges, networks.Check = m.node.hostRanges, ingress.CheckNewBridge
 	cfg.Announce, cfg.Redirect = docker.Announce, docker.Redirect
@@ -193,15 +191,13 @@ func (m *membership) tlsInfo() swarm.TLSInfo {
 func (m *membership) close() error {
 	var errs []error
 	m.closing.Do(func() {
-		if m.names != nil {
-			errs = append(errs, m.names.Close())
-		}
 		if m.mesh != nil {
 			errs = append(errs, m.mesh.Close())
 		}
 		if m.engine != nil {
 			errs = append(errs, m.engine.Close())
 		}
+		errs = append(errs, m.names.Close()) // last, because running containers need it
 	})
 	return errors.Join(errs...)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -39,7 +40,7 @@ type membership struct {
 	agent   *agent.Agent
 	engine  *docker.Adapter
 	mesh    *ingress.Mesh // nil without a data plane
-	names   *names.Server // nil without a data plane
+	names   *names.Server // idle without a data plane
 	renewer *identity.Renewer
 	roles   *role.Supervisor[*localManager]
 	// removed is set from the removal of this manager until its node has a session again.
@@ -83,13 +84,16 @@ func newMembership(n *Node, state *statedir.State, first func() *cluster.Txn, pe
 	if err := m.prepareRenewer(); err != nil {
 		return nil, err
 	}
+	if n.cfg.DataPlane { // first, because running containers need it, and a manager may take long to read its log
+		agent.ServeSavedNames(filepath.Join(n.cfg.StateDir, statedir.AgentDir), m.names)
+	}
 	// A node that was promoted, but has not joined the raft group yet, has nothing to open. Neither has a manager
 	// whose log is gone: it must not vote under its saved raft id, so it joins the group again.
 	hasReplica := first != nil || len(peers) > 0 || raftstore.Exists(m.raftDir())
 	if creds.Identity.Role == identity.Manager && hasReplica {
 		lm, err := m.openManager(state.RaftID, first, peers)
 		if err != nil {
-			return nil, err
+			return nil, errors.Join(err, m.names.Close())
 		}
 		m.roles.StartWith(lm)
 	} else if creds.Identity.Role == identity.Manager && wasMember(state, m.nodeID) {
@@ -97,7 +101,7 @@ func newMembership(n *Node, state *statedir.State, first func() *cluster.Txn, pe
 		m.logger.Warn("manager's cluster data is missing", "dir", m.raftDir(), "todo", hintLostLog)
 	}
 	if err := m.prepareAgent(); err != nil {
-		return nil, errors.Join(err, m.manager().Close())
+		return nil, errors.Join(err, m.manager().Close(), m.names.Close())
 	}
 	return m, nil
 }
@@ -110,6 +114,7 @@ func emptyMembership(n *Node, state *statedir.State, nodeID string) *membership 
 		nodeID:     nodeID,
 		state:      &own,
 		logger:     n.cfg.Logger,
+		names:      names.New(names.Config{Logger: n.cfg.Logger}),
 		done:       make(chan struct{}),
 		ending:     make(chan struct{}),
 		joined:     make(chan struct{}),

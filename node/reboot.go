@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/systemd"
@@ -20,8 +21,22 @@ func (n *Node) announceRestart(ctx context.Context) {
 	if m == nil || systemd.PoweringOff(ctx) {
 		return
 	}
+	if !systemd.Rebooting(ctx) && !m.encryptsInDaemon() {
+		var starting sync.WaitGroup // an unreachable manager must not use up the time of the other announcement
+		defer starting.Wait()
+		starting.Go(func() { m.agent.StartKeepalives(ctx, m.otherManagers()) })
+	}
 	if err := m.agent.AnnounceRestart(ctx); err != nil {
 		n.cfg.Logger.Warn("cannot announce the restart; replicas that are not pinned may start empty", "err", err,
 			"todo", "unless the whole cluster is stopping, start the daemon again at once")
 	}
+}
+
+// encryptsInDaemon reports whether some of the node's traffic ends with the daemon, because the kernel has no WireGuard.
+func (m *membership) encryptsInDaemon() bool {
+	if m.mesh == nil {
+		return false
+	}
+	tunnel := m.mesh.Stats().Tunnel
+	return tunnel.Port != 0 && !tunnel.InKernel
 }

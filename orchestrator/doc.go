@@ -67,7 +67,8 @@
 //
 // # Differences from Docker Swarm
 //
-//   - If a node is down, its tasks are replaced without the delay of the restart policy.
+//   - If a node is down, its tasks are replaced without the delay of the restart policy. If it returns before a
+//     replacement is ready, that is canceled (resume.go). Some tasks wait for the node instead (nodewait.go).
 //   - A task that waits for addresses or ports says so in its Err.
 //   - Tasks of a removed service are told to stop, and their records are removed when they have stopped. Swarm removes
 //     some records while the tasks run.

@@ -70,10 +70,7 @@ func mayHaveStarted(t *cluster.Task) bool {
 }
 
 // mustNotRunTwice reports whether the task belongs to a job that is never restarted.
-func mustNotRunTwice(t *cluster.Task) bool {
-	policy := t.Spec.RestartPolicy
-	return t.JobIteration != nil && policy != nil && policy.Condition == swarm.RestartPolicyConditionNone
-}
+func mustNotRunTwice(t *cluster.Task) bool { return t.JobIteration != nil && neverRestarts(t) }
 
 // lostWithEngine reports whether the task has ended with an engine that is still gone. Its replacement needs no restart
 // delay: it cannot fail on that node again.

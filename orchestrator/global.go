@@ -50,7 +50,12 @@ func reconcileNodeSlot(tx *draft, sl *slot) {
 		// No other node can do this node's work. The task may still run, and its result counts when the node is back.
 		return
 	case n.lost():
-		stopOnNode(tx, sl, fmt.Sprintf("node %s is down; the task continues if the node returns with it", hostname(n)))
+		for i, t := range sl.tasks {
+			if _, waits := tx.waitsForNode(t); t.Wanted() && !waits {
+				stopTask(tx, sl, i, ScaleDown,
+					fmt.Sprintf("node %s is down; the task continues if the node returns with it", hostname(n)))
+			}
+		}
 		return
 	case !n.keepsTasks():
 		stopOnNode(tx, sl, fmt.Sprintf("node %s is drained; global tasks do not move to other nodes", hostname(n)))

@@ -75,7 +75,7 @@ func RunState(snap *cluster.Snapshot, s *cluster.Service) (going bool, lastChang
 			lastChange = at
 		}
 		n := snap.Node(t.NodeID)
-		nodeIsLost := n == nil || isDown(n)
+		nodeIsLost := n == nil || n.Failed()
 		if job.mode == globalJob && nodeIsLost {
 			continue
 		}

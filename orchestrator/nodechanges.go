@@ -31,7 +31,8 @@ func changesOf(old, new *cluster.Node) nodeEvent {
 		return nodeAvailability | nodeDescription | nodeAttachments
 	}
 	var ev nodeEvent
-	if old.State() != new.State() || old.Spec.Availability != new.Spec.Availability {
+	stateChanged := old.State() != new.State() || old.DaemonStopped() != new.DaemonStopped()
+	if stateChanged || old.Spec.Availability != new.Spec.Availability {
 		ev |= nodeAvailability
 	}
 	if descriptionChanged(old, new) {

@@ -17,7 +17,10 @@ import (
 // reconcileOneOff places or stops the task of a one-off command. Such a task is not a replica, and nothing replaces it.
 func reconcileOneOff(tx *draft, pc *placer, t *cluster.Task) {
 	svc, n := tx.snap.Service(t.Owner()), tx.nodes[t.NodeID]
+	until, waits := tx.waitsForNode(t)
+	tx.timers.set(timerKey{t.ID, wholeService}, until) // it marks nothing, because each pass checks all one-off tasks
 	switch {
+	case waits:
 	case isOrphanedOneOff(t, n):
 		tx.setStatus(t, swarm.TaskStateOrphaned, t.Status.Message, "the node is down or was removed")
 	case svc == nil || t.DesiredState == swarm.TaskStateRemove:

@@ -156,7 +156,7 @@ func (c *chaos) act() string {
 		if !alive {
 			return ""
 		}
-		return do("node %s %s", pick(c.rand, "down", "unknown", "drain", "pause"), node)
+		return do("node %s %s", pick(c.rand, "down", "stop", "unknown", "drain", "pause"), node)
 	case 9, 10:
 		if !alive {
 			return ""

@@ -143,6 +143,9 @@ func (tx *draft) stopReason(t *cluster.Task) string {
 	if why := tx.barred(t); why != "" {
 		return why
 	}
+	if _, waits := tx.waitsForNode(t); waits {
+		return ""
+	}
 	switch n := tx.nodes[t.NodeID]; {
 	case n == nil || n.obj == nil:
 		return "its node was removed"
@@ -294,9 +297,9 @@ func restart(tx *draft, sl *slot, old *cluster.Task, ended bool, why string) boo
 }
 
 // restartsDespitePolicy reports whether t is replaced even if its restart policy forbids that: a move of a volume must
-// not end a service. A job that must not run twice still does not.
+// not end a service. A job that must not run twice still does not, nor does a task that nobody can stop.
 func restartsDespitePolicy(tx *draft, sl *slot, t *cluster.Task) bool {
-	return !sl.mode.job() && tx.barred(t) != ""
+	return !sl.mode.job() && tx.mayBeRunning(t) && tx.barred(t) != ""
 }
 
 // release lets held-back tasks run whose restart delay has passed and whose predecessor has stopped.

@@ -7,35 +7,81 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 // The tasks of a node that is down are told to stop, and their replacements start wherever they can. But the node may
-// only be unreachable, and then it does not receive that order. If it returns before a replacement has found a node,
-// the order is taken back: to stop a healthy container and start an equal one in its place would gain nothing.
+// only be unreachable, and then it does not receive that order. If it returns before a replacement is ready, the order
+// is taken back and the replacement is canceled: the first one that is ready stays.
 //
-// Because the order is given first and revoked later, a task in an unknown state never counts as running, and no rule
-// has to predict whether a replica can start elsewhere. No new field is stored, so a leader of an older version simply
-// restarts the task.
+// Because the order is given first and revoked later, no rule has to predict whether the node returns, or whether a
+// replica can start elsewhere. No new field is stored, so a leader of an older version simply restarts the task.
+
+// failover is a task that was told to stop on a node that is down, with what has happened in its slot since.
+type failover struct {
+	task         *cluster.Task
+	replacements []*cluster.Task
+	// complete is set if a replacement has taken over.
+	complete bool
+	// reversible is set if the task can continue in place of its replacements.
+	reversible bool
+}
 
 // Resume returns the changes that let the tasks of a node that is down continue. running has the ids of the tasks that
 // the node still runs. The changes belong into the transaction that marks the node as Ready, because the node must not
 // receive the order to stop. They conflict with any change that gives a replacement its node.
 func Resume(snap *cluster.Snapshot, nodeID string, running []string) (changes []cluster.Change) {
+	var all []*failover
+	groups := make(map[volumeplace.GroupID][]*failover)
 	for t := range snap.TasksOfNode(nodeID) {
-		if !slices.Contains(running, t.ID) {
-			continue
+		if f := failoverOf(snap, t); f != nil {
+			f.reversible = f.reversible && slices.Contains(running, t.ID)
+			all = append(all, f)
+			if id, isMember := f.group(snap); isMember {
+				groups[id] = append(groups[id], f)
+			}
 		}
-		waiting, ok := resumable(snap, t)
-		if !ok {
-			continue
+	}
+	for _, f := range all {
+		together := []*failover{f}
+		if id, isMember := f.group(snap); isMember {
+			together = groups[id]
 		}
-		resumed := *t
-		resumed.DesiredState = swarm.TaskStateRunning
-		changes = append(changes, cluster.UpdateOf(&resumed))
-		for _, next := range waiting {
+		if f.reversible && mayReverse(together) {
+			changes = append(changes, f.reverse(snap)...)
+		}
+	}
+	return changes
+}
+
+// group returns the placement group that the task follows. A job follows none once it has started.
+func (f *failover) group(snap *cluster.Snapshot) (_ volumeplace.GroupID, isMember bool) {
+	g, isMember := volumeplace.GroupOf(&snap.Service(f.task.ServiceID).Spec)
+	return g.GroupID, isMember && f.task.JobIteration == nil
+}
+
+// mayReverse decides for tasks that must share a node. They stay until all their replacements are ready, or one is
+// that cannot be canceled.
+func mayReverse(together []*failover) bool {
+	isOpen := func(f *failover) bool { return f.reversible && !f.complete }
+	isFinal := func(f *failover) bool { return f.complete && !f.reversible }
+	return slices.ContainsFunc(together, isOpen) && !slices.ContainsFunc(together, isFinal)
+}
+
+// reverse returns the changes that take a failover back. The replacements leave no record, so nothing counts them as a
+// crash, a restart attempt or a failed update.
+func (f *failover) reverse(snap *cluster.Snapshot) []cluster.Change {
+	resumed := *f.task
+	resumed.DesiredState = modeOf(snap.Service(resumed.ServiceID)).goal()
+	changes := []cluster.Change{cluster.UpdateOf(&resumed)}
+	for _, next := range f.replacements {
+		if finished(next) {
 			changes = append(changes, cluster.RemoveSeen(next))
+		} else { // a patch, because an update would conflict with each step that the replacement's node reports
+			changes = append(changes, cluster.PatchTask(next.ID, cluster.TaskPatch{DesiredState: swarm.TaskStateRemove}))
 		}
 	}
 	return changes
@@ -43,63 +89,57 @@ func Resume(snap *cluster.Snapshot, nodeID string, running []string) (changes []
 
 // Kept reports whether the task is on a node that is down, and is expected to continue if the node returns with it.
 func Kept(snap *cluster.Snapshot, t *cluster.Task) bool {
-	if !t.Wanted() {
-		_, ok := resumable(snap, t)
-		return ok
+	if t.Wanted() {
+		s := snap.Service(t.ServiceID)
+		return s != nil && modeOf(s) != globalJob && isDown(snap.Node(t.NodeID))
 	}
-	// The next pass finds out whether the task can start elsewhere. Most tasks obviously can.
-	s := snap.Service(t.ServiceID)
-	if s == nil || !isDown(snap.Node(t.NodeID)) {
-		return false
-	}
-	return !modeOf(s).job() && mayBeTiedToNode(snap, s)
-}
-
-// mayBeTiedToNode reports whether the tasks of a service may be unable to start on any node but their present one.
-func mayBeTiedToNode(snap *cluster.Snapshot, s *cluster.Service) bool {
-	if modeOf(s) == global {
-		return true
-	}
-	return volumeplace.Pinned(snap, s) || volumeplace.InGroup(s) || len(constraints(s)) > 0
+	f := failoverOf(snap, t)
+	return f != nil && f.reversible && !f.complete
 }
 
 func isDown(n *cluster.Node) bool { return n != nil && n.Status.State == swarm.NodeStateDown }
 
-// resumable reports whether its unreachable node is the only reason for a task to stop, and whether no other task
-// has taken its place. It returns the replacements that wait for a node.
-func resumable(snap *cluster.Snapshot, t *cluster.Task) (waiting []*cluster.Task, ok bool) {
+// failoverOf returns nil unless the task is on a node that is down, and was told to stop.
+func failoverOf(snap *cluster.Snapshot, t *cluster.Task) *failover {
 	s, n := snap.Service(t.ServiceID), snap.Node(t.NodeID)
 	isStopping := t.DesiredState == swarm.TaskStateShutdown && t.Live()
-	if !isStopping || s == nil || modeOf(s).job() {
-		return nil, false
+	if !isStopping || s == nil || !isDown(n) {
+		return nil
 	}
-	if !isDown(n) || !belongsOn(snap, t, s, n) {
-		return nil, false
-	}
+	f := &failover{task: t, reversible: belongsOn(snap, t, s, n)}
 	slot := snap.TasksOfSlot(s.ID, t.Slot)
-	if modeOf(s) == global {
+	if modeOf(s).perNode() {
 		slot = snap.TasksOfNode(n.ID)
 	}
-	elsewhere := func(o *cluster.Task) bool { return o.NodeID != "" && o.NodeID != n.ID }
 	for o := range slot {
+		if o.ID == t.ID || o.ServiceID != s.ID || o.DesiredState == swarm.TaskStateRemove {
+			continue
+		}
+		isNewer := o.Replaces == t.ID || tasktime.Compare(&o.Task, &t.Task) > 0
+		belongsToFailover := isNewer && restarted(o) && !o.CreatedAt.Before(n.DownSince)
 		switch {
-		case o.ID == t.ID || o.ServiceID != s.ID:
-		case unassigned(o):
-			// If the task before it is gone from the history, that one may have run elsewhere.
-			if before := snap.Task(o.Replaces); before == nil || elsewhere(before) {
-				return nil, false
+		case o.NodeID == n.ID && isStartingOrRunning(o):
+			// Both were lost during a start-first update, and only one may continue.
+			continuesInstead := isNewer && belongsOn(snap, o, s, n)
+			if o.Wanted() || continuesInstead {
+				return nil
 			}
-			waiting = append(waiting, o)
-		case o.Wanted():
-			return nil, false
-		case o.Replaces == t.ID || tasktime.Compare(&o.Task, &t.Task) > 0:
-			// A failed update leaves newer tasks on the same node, which have ended or never started.
-			if elsewhere(o) || o.Status.State == swarm.TaskStateStarting || o.Status.State == swarm.TaskStateRunning {
-				return nil, false
-			}
+		case o.Wanted(), belongsToFailover:
+			f.replacements = append(f.replacements, o)
+			f.complete = f.complete || hasTakenOver(o)
+			f.reversible = f.reversible && !Done(o)
 		}
 	}
-	return waiting, true
+	return f
+}
+
+// hasTakenOver reports whether a replacement is ready, or has begun or done the work of a job or migration.
+func hasTakenOver(t *cluster.Task) bool {
+	if t.JobIteration != nil {
+		return isStartingOrRunning(t) || hasCompleted(t) || t.Status.State == swarm.TaskStateFailed
+	}
+	isReady := t.Running() && !outcome.Unreachable(t.Task)
+	return isReady || Done(t)
 }
 
 // belongsOn reports whether the task would stay on its node if the node were Ready.
@@ -107,8 +147,8 @@ func belongsOn(snap *cluster.Snapshot, t *cluster.Task, s *cluster.Service, n *c
 	if n.Spec.Availability == swarm.NodeAvailabilityDrain {
 		return false
 	}
-	if diffSpec(t, s).different && !paused(s) {
-		return false // the update would replace it
+	if isSuperseded(t, s) || replicadata.Stale(t) {
+		return false
 	}
 	rules, _ := scheduler.ParseConstraints(constraints(s)) // constraints that do not parse exclude no node
 	if slices.ContainsFunc(rules, func(c scheduler.Constraint) bool { return !c.Matches(n) }) {
@@ -116,4 +156,15 @@ func belongsOn(snap *cluster.Snapshot, t *cluster.Task, s *cluster.Service, n *c
 	}
 	barred, _ := volumeplace.Barred(snap, t, n.ID)
 	return t.Spec.ContainerSpec != nil && barred == ""
+}
+
+// isSuperseded reports whether an update, or the next run of a job, replaces the task.
+func isSuperseded(t *cluster.Task, s *cluster.Service) bool {
+	switch {
+	case t.OneOff != nil:
+		return false
+	case t.JobIteration != nil:
+		return t.JobIteration.Index != iteration(s)
+	}
+	return diffSpec(t, s).different && !paused(s)
 }

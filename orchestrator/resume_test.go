@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/oneoff"
 )
 
 // comeBack does what the dispatcher does when a node returns that was only unreachable.
@@ -78,5 +79,41 @@ func TestTaskResumesAfterAClockThatWasAhead(t *testing.T) {
 	s.state.Restore(&older)
 	if len(Resume(s.state.Snapshot(), "n1", []string{task.ID})) == 0 {
 		t.Error("an older task on another node keeps the task from resuming")
+	}
+}
+
+func TestPlacementGroupResumesAsAWhole(t *testing.T) {
+	for _, tc := range []struct{ slow, want string }{
+		{"app:1", "n2"},   // db is not ready, so the ready replacements of the others are canceled too
+		{"other:1", "n1"}, // db has started afresh, and may have new data
+		{"none", "n1"},
+	} {
+		s, _ := simWithReplicaVolumes(t, "deployed", "")
+		s.runScript("node pause n1\n\nservice other image=other:1\n\nrun 1m\n\nnode active n1")
+		s.groupWithDB("")
+		s.runScript("run 1m\n\nfreeze " + tc.slow + "\n\nnode down n2\n\nrun 10s\n\nnode back n2")
+		wanted := 0
+		for task := range s.state.Snapshot().Tasks() {
+			if task.Wanted() {
+				if wanted++; task.NodeID != tc.want {
+					t.Errorf("%+v: %s", tc, s.describe(task))
+				}
+			}
+		}
+		if wanted != 3 {
+			t.Errorf("%+v: %d tasks are wanted:\n%s", tc, wanted, s.table())
+		}
+	}
+}
+
+func TestAttachedOneOffWaitsAMinuteForItsNode(t *testing.T) {
+	for silence, want := range map[string]swarm.TaskState{"59s": swarm.TaskStateRunning, "61s": swarm.TaskStateOrphaned} {
+		s := newSim(t)
+		s.runScript("node add n1\n\nnode upgrade n1\n\nservice db\n\noneoff dump db attached\n\nrun 1s")
+		s.commit(oneoff.Start(s.state.Snapshot().Task("dump")))
+		s.runScript("run 1s\n\nnode down n1\n\nrun " + silence + "\n\nnode back n1\n\nrun 1s")
+		if got := s.state.Snapshot().Task("dump").Status.State; got != want {
+			t.Errorf("after %s the task is %s, want %s", silence, got, want)
+		}
 	}
 }

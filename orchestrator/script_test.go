@@ -262,9 +262,14 @@ func (s *sim) nodeCommand(args []string) error {
 			break
 		}
 		switch args[0] {
-		case "down":
+		case "down", "stop": // the machine, or only its daemon
 			s.down[id] = true
-			s.editNode(id, func(n *cluster.Node) { n.Status.State, n.DownSince = swarm.NodeStateDown, s.now })
+			s.editNode(id, func(n *cluster.Node) {
+				n.Status.State, n.Status.Message, n.DownSince = swarm.NodeStateDown, "", s.now
+				if args[0] == "stop" {
+					n.Status.Message = cluster.DaemonStoppedMessage
+				}
+			})
 		case "unknown":
 			s.down[id] = true
 			s.editNode(id, func(n *cluster.Node) { n.Status.State = swarm.NodeStateUnknown })

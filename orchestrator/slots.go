@@ -146,6 +146,7 @@ func (r *slotReconciler) reconcileSlot(s *service, num int, stored []*cluster.Ta
 	updateHostData(r.tx, &sl)
 	reconcileReplicaVolumes(r.tx, &sl)
 	endWaitForHolder(r.tx, &sl)
+	endWaitForNode(r.tx, &sl)
 	trimHistory(r.tx, &sl, r.historyLimit)
 	recordSlot(r.tx, &sl)
 	r.slotTasks = sl.tasks

@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/base/silence"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -149,7 +150,40 @@ func (w *World) markUnreachable(nodes []*cluster.Node) {
 			w.expectDown(n)
 		}
 	}
+	w.adjustTimeouts()
 	w.checkLeader()
+}
+
+// adjustTimeouts extends the time until unreachable nodes are Down during a mass silence, and shortens it afterward. A
+// leader that has failed gets no extra time.
+func (w *World) adjustTimeouts() {
+	var count silence.Count
+	var silent []timerKey
+	leader := w.Leader()
+	for n := range w.Snapshot().Nodes() {
+		if n.Status.State != swarm.NodeStateReady {
+			continue
+		}
+		count.Add(n == leader, w.unreachable[n.ID])
+		if key := (timerKey{nodeStatus, n.ID}); w.unreachable[n.ID] && n != leader && w.timers.byKey[key] != nil {
+			silent = append(silent, key)
+		}
+	}
+	usual, extended := w.now.Add(w.timing.Down), silence.MassFactor*w.timing.Down
+	delayed := false
+	for _, key := range silent {
+		switch at := w.timers.byKey[key].at; {
+		case count.IsMass() && !at.After(usual):
+			w.timers.set(timer{timerKey: key, at: at.Add(extended - w.timing.Down)})
+			delayed = true
+		case !count.IsMass() && at.After(usual):
+			w.timers.set(timer{timerKey: key, at: usual})
+		}
+	}
+	if delayed && w.hasQuorum() {
+		w.Notef("%d of %d nodes are unreachable, so the leader suspects its own network and waits %s for them",
+			count.Silent, count.Nodes, extended)
+	}
 }
 
 func (w *World) expectDown(n *cluster.Node) {
@@ -169,6 +203,7 @@ func (w *World) Recover(nodes ...*cluster.Node) {
 			w.expectReport(t)
 		}
 	}
+	w.adjustTimeouts()
 	w.checkLeader()
 }
 

@@ -238,7 +238,7 @@ func (m *moment) taskState(t *cluster.Task) string {
 		return "waiting"
 	}
 	switch node := m.snap.Node(t.NodeID); {
-	case node == nil || node.Status.State == swarm.NodeStateDown:
+	case node == nil || node.Failed():
 		return "lost"
 	case !t.Wanted():
 		return "stopping"

@@ -64,6 +64,16 @@ func Open(path string) (*DB, error) {
 		err, path)
 }
 
+// Peek returns the content of the file. Unlike [Open], it neither creates nor replaces it, and waits for no write.
+func Peek(path string) (Content, error) {
+	b, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockTimeout, ReadOnly: true})
+	if err != nil {
+		return Content{}, fmt.Errorf("open %s: %w", path, err)
+	}
+	defer b.Close()
+	return (&DB{b}).Read()
+}
+
 func damaged(err error) bool {
 	return errors.Is(err, berrors.ErrInvalid) ||
 		errors.Is(err, berrors.ErrChecksum) ||
@@ -179,6 +189,9 @@ func (db *DB) Read() (Content, error) {
 		return true
 	}
 	err := db.bolt.View(func(tx *bolt.Tx) error {
+		if tx.Bucket(bucketAgent) == nil {
+			return nil // the first Open was interrupted
+		}
 		_ = tx.Bucket(bucketTasks).ForEach(func(k, v []byte) error {
 			var t Task
 			if decode(k, v, &t) && t.Task != nil {

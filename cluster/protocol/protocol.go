@@ -106,6 +106,8 @@ type ToAgent struct {
 	Heartbeat *Heartbeat `json:",omitempty"`
 	// SendHeartbeat asks for an extra heartbeat at once. Agents up to 0.7 ignore it.
 	SendHeartbeat bool `json:",omitempty"`
+	// StreamLasts says that Stream outlasts the session. Agents up to 0.8 ignore it.
+	StreamLasts bool `json:",omitempty"`
 }
 
 // Hello opens a session. It is sent again in the same session when the description has changed.

@@ -34,6 +34,8 @@ type Readiness struct {
 	// Rollback is set if the task brings back an earlier version. It runs anyway, but without Lenient it gets as much
 	// time as in an update.
 	Rollback bool `json:",omitempty"`
+	// Failover is set if the task replaces one that runs on a node that is down. Until it is ready, that one may return.
+	Failover bool `json:",omitempty"`
 	// Spared is set if the task survives its ready timeout, because no other task runs and it gets the traffic. At the
 	// timeout it reports that it is late, and keeps running. The leader fails the update for that.
 	Spared bool `json:",omitempty"`

@@ -53,8 +53,9 @@ questions:
     explanation: >-
       `web` has its six replicas, so there is nothing to repair. Only `monitor` returns. A machine that keeps failing
       therefore does not disturb the service each time, but the cluster stays uneven until `miniswarm rebalance`.
+      Had node3 only lost its network, each replica whose replacement was not ready yet would have stayed.
   - at: 60s
-    answer_at: 90s
+    answer_at: 110s
     ask: >-
       Now node2 and node3 fail together. Each replica of `web` reserves 2 GiB.
 
@@ -63,5 +64,6 @@ questions:
     running: web
     expect: "4"
     explanation: >-
-      Replacements must pass the same filters as all tasks, and the 8 GiB of node1 hold four replicas. A cluster can
-      only repair itself as far as the remaining nodes have room.
+      A leader that hears nobody suspects its own network, so this time it waits 30 seconds. Replacements must pass the
+      same filters as all tasks, and the 8 GiB of node1 hold four replicas. A cluster can only repair itself as far as
+      the remaining nodes have room.

@@ -6,6 +6,7 @@
 //   - nodename returns a node's display name.
 //   - tasktime says when a task got its state, and how long a new task is watched by default.
 //   - wallclock has the rules for times from a clock that was wrong.
+//   - silence says when so many nodes are unreachable that the leader doubts itself.
 //   - stacklabel has the label that names an object's stack.
 //   - bytesize and plural format sizes and counts.
 //   - timetext reads times and durations as people write them.

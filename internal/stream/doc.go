@@ -16,4 +16,6 @@
 //   - Package tasklog carries "service logs", with all logs of a node on one stream.
 //   - Package portforward carries "service forward", with one stream for each TCP connection.
 //   - internal/volume/volumecopy carries the data of volumes.
+//
+// Package keepalive has the connections that outlive a daemon.
 package stream

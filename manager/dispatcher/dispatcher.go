@@ -35,6 +35,10 @@ type Config struct {
 	IDs    cluster.IDs
 	// Managers returns the addresses of the current managers, which agents are told.
 	Managers func() []protocol.ManagerAddr
+	// NodeID is the node of this manager. It may be empty.
+	NodeID string
+	// Keepalive returns when a node whose daemon has stopped last said that its containers run. It may be nil.
+	Keepalive func(nodeID string) time.Time
 	// Former is the previous leader.
 	Former Former
 	// Period is the heartbeat period. 0 means the period in the cluster's spec, which may change at any time. A node
@@ -95,6 +99,7 @@ type Dispatcher struct {
 	rejoinWait         rejoinWait
 	unchecked          sync.Map            // by task id; see Unchecked
 	confirmed          sync.Map            // times by node id; see Confirmed
+	goingDown          sync.Map            // by node id; see isGoingDown
 	storeStatusFailure logthrottle.Failure // failures to store which nodes are down
 
 	mu       sync.Mutex
@@ -137,6 +142,9 @@ func New(cfg Config) *Dispatcher {
 	cfg.AckTimeout = cmp.Or(cfg.AckTimeout, defaultAckTimeout)
 	if cfg.Counters == nil {
 		cfg.Counters = &Counters{}
+	}
+	if cfg.Keepalive == nil {
+		cfg.Keepalive = func(string) time.Time { return time.Time{} }
 	}
 	d := &Dispatcher{
 		cfg:              cfg,

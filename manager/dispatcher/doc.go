@@ -20,6 +20,8 @@
 // (3 s) the node is marked Down in the store, and the orchestrator replaces its tasks. A node whose session broke is
 // treated the same way: its daemon may be restarting while its containers keep serving. These times grow with the
 // number of nodes (timing.go), and while the leader is overloaded or many nodes are unreachable at once (overload.go).
+// After a graceful stop of its daemon, a node is Down too, but keeps its tasks while it sends keepalives (package
+// keepalive).
 //
 // # Draining
 //
@@ -34,5 +36,5 @@
 //
 // [Dispatcher.Dial] opens a byte stream to the agent of a node, for example to reach one of its containers. The
 // dispatcher asks for the stream through the session and the agent opens it. The stream ends with the session, so
-// callers notice a node that lost its power as soon as the dispatcher does.
+// callers notice a node that lost its power as soon as the dispatcher does, unless they use [WithLastingStreams].
 package dispatcher

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/base/silence"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
@@ -83,7 +84,7 @@ func (d *Dispatcher) nextLivenessCheck(now time.Time) time.Duration {
 	next := now.Add(beat.Until(d.timing.period / heartbeatsPerPeriod))
 	soon := now.Add(d.timing.period / (2 * heartbeatsPerPeriod))
 	for n := range d.cfg.Store.Snapshot().Nodes() {
-		if n.Status.State == swarm.NodeStateDown && d.sessions[n.ID] == nil {
+		if n.Failed() && d.sessions[n.ID] == nil {
 			continue
 		}
 		if (d.mesh.suspects[n.ID] || n.Status.State != swarm.NodeStateReady) && soon.Before(next) {
@@ -119,28 +120,30 @@ func (d *Dispatcher) resetHeartbeatTimersLocked(now time.Time) {
 
 // countSilentLocked counts the ready nodes that are silent.
 func (d *Dispatcher) countSilentLocked(snap *cluster.Snapshot, now time.Time) {
-	silent, ready := 0, 0
+	var count silence.Count
 	for n := range snap.Nodes() {
 		if n.Status.State == swarm.NodeStateReady {
-			ready++
-			if now.Sub(d.lastHeardLocked(n.ID)) > d.timing.suspectAfter() {
-				silent++
-			}
+			last := later(d.lastHeardLocked(n.ID), d.cfg.Keepalive(n.ID))
+			count.Add(n.ID == d.cfg.NodeID, now.Sub(last) > d.timing.suspectAfter())
 		}
 	}
-	d.silent = silent
-	if d.overload.observeSilence(now, silent, ready, d.timing) {
+	d.silent = count.Silent
+	if d.overload.observeSilence(now, count, d.timing) {
 		d.cfg.Logger.Warn("many nodes unreachable; heartbeat timeout extended",
-			"silent", silent, "nodes", ready, "limit", massSilenceFactor*d.timing.downAfter(),
+			"silent", count.Silent, "nodes", count.Nodes, "limit", silence.MassFactor*d.timing.downAfter(),
 			"todo", "unless those nodes were stopped, check this manager's network and load")
 	}
 }
 
 // downAfterLocked returns the silence after which a node is Down and its tasks are replaced. A mass silence does not
-// excuse the former leader if it was not heard in this term: its failure is the likely cause.
+// excuse the former leader if it was not heard in this term: its failure is the likely cause. This manager's own node
+// is up, so it gets as long for its first session: its daemon may be starting on a slow machine.
 func (d *Dispatcher) downAfterLocked(nodeID string, now time.Time) time.Duration {
-	if d.overload.massSilence(now, d.timing) && (nodeID != d.former.NodeID || !d.heard[nodeID].IsZero()) {
-		return massSilenceFactor * d.timing.downAfter()
+	isFailedLeader := nodeID == d.former.NodeID && d.heard[nodeID].IsZero()
+	isExcused := d.overload.massSilence(now, d.timing) && !isFailedLeader
+	isStarting := nodeID == d.cfg.NodeID && d.sessions[nodeID] == nil && d.heard[nodeID].IsZero()
+	if isExcused || isStarting {
+		return silence.MassFactor * d.timing.downAfter()
 	}
 	return d.overload.downAfter(d.timing)
 }
@@ -148,8 +151,9 @@ func (d *Dispatcher) downAfterLocked(nodeID string, now time.Time) time.Duration
 // checkLiveness marks unreachable nodes as suspect or Down.
 func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 	type lostNode struct {
-		node   *cluster.Node
-		silent time.Duration
+		node       *cluster.Node
+		silent     time.Duration
+		keepsTasks bool
 	}
 	var lost []lostNode
 	var changes []cluster.Change
@@ -159,15 +163,23 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 	d.rejoinWait.observe(snap, now)
 	for n := range snap.Nodes() {
 		silent, s := now.Sub(d.lastHeardLocked(n.ID)), d.sessions[n.ID]
-		if n.Status.State == swarm.NodeStateDown && s == nil {
+		if n.Failed() && s == nil {
 			continue
 		}
+		sinceKeepalive, limit := now.Sub(d.cfg.Keepalive(n.ID)), d.downAfterLocked(n.ID, now)
 		d.mesh.setSuspect(n.ID, silent > d.timing.suspectAfter())
+		d.mesh.setKeptAlive(snap, n.ID, sinceKeepalive <= d.timing.suspectAfter())
+		containersRun := sinceKeepalive <= limit
+		keepaliveEnded := n.DaemonStopped() && !containersRun
+		mayGoDown := n.Status.State == swarm.NodeStateReady || keepaliveEnded || d.rejoinWait.givesUp(n, now)
 		switch {
-		case (n.Status.State == swarm.NodeStateReady || d.rejoinWait.givesUp(n, now)) &&
-			silent > d.downAfterLocked(n.ID, now):
+		case mayGoDown && silent > limit:
 			status := n.Status
 			status.State, status.Message = swarm.NodeStateDown, "heartbeat failure"
+			if containersRun {
+				status.Message = cluster.DaemonStoppedMessage
+			}
+			d.goingDown.Store(n.ID, nil)
 			if d.mayStillBootLocked(n) {
 				// Unlike a patch, an update fails if the node has just returned with a new description.
 				booting := *n
@@ -175,7 +187,7 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 				changes = append(changes, cluster.UpdateOf(&booting))
 			}
 			changes = append(changes, cluster.PatchNode(n.ID, cluster.NodePatch{Status: &status}))
-			lost = append(lost, lostNode{n, silent})
+			lost = append(lost, lostNode{n, silent, containersRun})
 			if s != nil {
 				s.end(fmt.Errorf("node %s: no heartbeat for %s", n.ID, silent.Round(time.Millisecond)))
 			}
@@ -195,6 +207,7 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 	if len(changes) == 0 {
 		return
 	}
+	defer d.goingDown.Clear()
 	if _, err := d.cfg.Store.Propose(ctx, &cluster.Txn{Time: now, Changes: changes}); err != nil {
 		// If a node was removed or changed meanwhile, the next check saves the status of the others.
 		if ctx.Err() != nil || errors.Is(err, cluster.ErrNotExist) || cluster.Retryable(err) {
@@ -209,8 +222,13 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 		return
 	}
 	d.storeStatusFailure.Recovered(now)
-	d.cfg.Counters.Lost.Add(uint64(len(lost)))
 	for _, l := range lost {
+		if l.keepsTasks {
+			d.cfg.Logger.Info("node's daemon has stopped", "node", l.node.ID, "hostname", l.node.Description.Hostname,
+				"effect", "its tasks stay for up to a minute")
+			continue
+		}
+		d.cfg.Counters.Lost.Add(1)
 		d.cfg.Logger.Info("node is down",
 			"node", l.node.ID, "hostname", l.node.Description.Hostname, "silent", l.silent.Round(time.Millisecond),
 			"effect", "its replicas move to other nodes where possible",

@@ -3,7 +3,6 @@ package dispatcher
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -33,10 +32,8 @@ func TestSilentNodeIsSuspectThenDown(t *testing.T) {
 		if got.State != swarm.NodeStateDown || got.Message != "heartbeat failure" {
 			t.Errorf("after 3.3 s the node is %+v, want down", got)
 		}
-		synctest.Wait()
-		if got := b.routes(); got != "t2 " {
-			t.Errorf("a node that is down is routed to: %q", got)
-		}
+		w.assign("t3", "n2", 1)
+		w.expectRoutes(b, "t2 ", "when the replacement has a node")
 	})
 }
 
@@ -135,6 +132,9 @@ func TestFormerLeaderIsDownSooner(t *testing.T) {
 				w.commit(cluster.PatchNode("n1", cluster.NodePatch{Status: &swarm.NodeStatus{State: swarm.NodeStateReady}}))
 				w.commit(cluster.PatchNode("n2", cluster.NodePatch{Status: &swarm.NodeStatus{State: swarm.NodeStateReady}}))
 				state := func(id string) swarm.NodeState { return w.store.Snapshot().Node(id).Status.State }
+				if c.silent > minOutage { // a leader that hears nobody would doubt itself
+					defer w.connect("n2").close()
+				}
 				time.Sleep(c.down - 10*time.Millisecond)
 				if state("n1") != swarm.NodeStateReady {
 					t.Errorf("down too early")

@@ -25,6 +25,9 @@ type replica struct {
 	group             *replicaGroup
 	stopping, suspect bool
 	starting          bool
+	// failingOver is set if its node is Down and its replacement has another. It is then listed only while no replica
+	// serves, so that clients who can be served elsewhere do not wait on their open connections.
+	failingOver bool
 	// founding is set if the task was starting while no replica served. It then stays in the DNS records of tasks.NAME
 	// for peer discovery. Otherwise the first member to become healthy would hide the others from each other.
 	founding bool
@@ -45,7 +48,7 @@ func isStarting(t *cluster.Task) bool {
 func stopping(t *cluster.Task) bool { return !t.Wanted() || protocol.Unhealthy(t.Status) }
 
 // readTask adds, changes or removes the replica of a task.
-func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[string]bool) {
+func (s *meshService) readTask(id string, snap *cluster.Snapshot, avoids func(*protocol.Backend) bool) {
 	old := s.replicas[id]
 	if old != nil {
 		s.count(old, -1)
@@ -60,7 +63,7 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 	if n == nil || n.NoDataPlane {
 		return
 	}
-	down := n.Status.State == swarm.NodeStateDown
+	down := n.Failed()
 	if down && (protocol.Unhealthy(t.Status) || !orchestrator.Kept(snap, t)) {
 		return
 	}
@@ -80,9 +83,11 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 		group:    s.groupOf(taskEndpoints(t, s.obj)),
 		slot:     t.SlotName(),
 		stopping: stopping(t) && !down,
-		suspect:  suspects[n.ID] || down || readiness.Unproven(t),
+		suspect:  avoids(&b) || down || readiness.Unproven(t),
 		starting: isStarting(t),
 		founding: isStarting(t) && old != nil && old.founding,
+
+		failingOver: down && hasAssignedReplacement(snap, t),
 	}
 	s.count(s.replicas[id], 1)
 }
@@ -94,10 +99,13 @@ func (s *meshService) count(r *replica, by int) {
 	}
 }
 
-// backend returns the entry of a replica in a service with the given endpoints, or nil if the task is no replica.
+// backend returns the entry of a replica in a service with the given endpoints, or nil if the task has none.
 func (s *meshService) backend(taskID string, all *protocol.Endpoints) *protocol.Backend {
 	r := s.replicas[taskID]
 	if r == nil {
+		return nil
+	}
+	if r.failingOver && !s.noneServing {
 		return nil
 	}
 	b := r.backend

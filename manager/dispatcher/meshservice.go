@@ -129,7 +129,9 @@ func (s *meshService) addChanges(u *meshUpdate, snap *cluster.Snapshot, all prot
 		return
 	}
 	for _, taskID := range slices.Sorted(maps.Keys(s.replicas)) {
-		entry.Backends = append(entry.Backends, *s.backend(taskID, &all))
+		if b := s.backend(taskID, &all); b != nil {
+			entry.Backends = append(entry.Backends, *b)
+		}
 	}
 	u.setService(id, entry)
 }

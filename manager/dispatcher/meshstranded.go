@@ -27,6 +27,19 @@ func (all strandedTasks) read(snap *cluster.Snapshot, serviceID, id string) {
 	}
 }
 
+// hasAssignedReplacement reports whether another node has the next task of a numbered slot.
+func hasAssignedReplacement(snap *cluster.Snapshot, t *cluster.Task) bool {
+	if t.SlotName() == t.NodeID {
+		return false
+	}
+	for o := range snap.TasksOfSlot(t.ServiceID, t.Slot) {
+		if o.Wanted() && o.Live() && o.NodeID != t.NodeID {
+			return true
+		}
+	}
+	return false
+}
+
 // affectedBy returns the stranded tasks for which an event may change the result of orchestrator.Kept.
 func (all strandedTasks) affectedBy(ev cluster.Event) (affected []*cluster.Task) {
 	add := func(tasks map[string]*cluster.Task, matches func(*cluster.Task) bool) {
@@ -43,7 +56,7 @@ func (all strandedTasks) affectedBy(ev cluster.Event) (affected []*cluster.Task)
 	switch o := changed.(type) {
 	case *cluster.Task:
 		add(all[o.ServiceID], func(t *cluster.Task) bool {
-			return t.Slot == o.Slot && (t.Slot != 0 || t.NodeID == o.NodeID)
+			return t.SlotName() == o.SlotName()
 		})
 	case *cluster.Service:
 		add(all[o.ID], func(*cluster.Task) bool { return true })

@@ -19,12 +19,13 @@ import (
 type meshTable struct {
 	current *protocol.Mesh // complete; replaced, never modified
 	// ackSeq is the number of the last update that nodes have to acknowledge.
-	ackSeq   uint64
-	services map[string]*meshService // by id
-	suspects map[string]bool         // ids of the nodes that have missed heartbeats
-	stranded strandedTasks
-	ports    portClaims
-	stores   members.Stores
+	ackSeq    uint64
+	services  map[string]*meshService // by id
+	suspects  map[string]bool         // ids of the nodes that have missed heartbeats
+	keptAlive map[string]bool         // ids of the nodes whose containers are known to run without a daemon
+	stranded  strandedTasks
+	ports     portClaims
+	stores    members.Stores
 	// keyRotation is the value of the cluster's label for new WireGuard keys.
 	keyRotation string
 
@@ -40,12 +41,13 @@ type meshTable struct {
 
 func newMeshTable(snap *cluster.Snapshot) *meshTable {
 	m := &meshTable{
-		current:  &protocol.Mesh{Complete: true},
-		ackSeq:   1,
-		services: map[string]*meshService{},
-		suspects: map[string]bool{},
-		stranded: strandedTasks{},
-		ports:    portClaims{specs: map[publishedPort]int{}, kept: map[publishedPort]string{}},
+		current:   &protocol.Mesh{Complete: true},
+		ackSeq:    1,
+		services:  map[string]*meshService{},
+		suspects:  map[string]bool{},
+		keptAlive: map[string]bool{},
+		stranded:  strandedTasks{},
+		ports:     portClaims{specs: map[publishedPort]int{}, kept: map[publishedPort]string{}},
 	}
 	m.forgetChanges()
 	if c := snap.Cluster(); c != nil {
@@ -172,6 +174,24 @@ func (m *meshTable) setSuspect(nodeID string, suspect bool) {
 	m.markNode(nodeID)
 }
 
+// setKeptAlive records whether keepalives arrive from a node whose daemon has stopped.
+func (m *meshTable) setKeptAlive(snap *cluster.Snapshot, nodeID string, alive bool) {
+	if m.keptAlive[nodeID] == alive {
+		return
+	}
+	m.keptAlive[nodeID] = alive
+	for t := range snap.TasksOfNode(nodeID) {
+		m.urgent = m.markTask(t) || m.urgent
+	}
+}
+
+// avoids reports whether new connections avoid a replica because of its node. A replica works without a daemon unless
+// it is on an overlay network, where its DNS lookups need one.
+func (m *meshTable) avoids(b *protocol.Backend) bool {
+	works := m.keptAlive[b.NodeID] && len(b.Networks) == 0
+	return m.suspects[b.NodeID] && !works
+}
+
 // serves reports whether the current table sends new connections to a replica.
 func (m *meshTable) serves(serviceID, taskID string) bool {
 	s := m.current.Service(serviceID)
@@ -189,6 +209,7 @@ func (m *meshTable) advance(snap *cluster.Snapshot) *protocol.Mesh {
 	for id := range m.changedNodes {
 		if snap.Node(id) == nil {
 			delete(m.suspects, id)
+			delete(m.keptAlive, id)
 		}
 		if u.setPeer(id, m.peer(snap.Node(id))) {
 			for t := range snap.TasksOfNode(id) {
@@ -219,7 +240,7 @@ func (m *meshTable) advance(snap *cluster.Snapshot) *protocol.Mesh {
 		tasks[id] = append(tasks[id], s.stoppedEarly(snap)...)
 		slices.Sort(tasks[id])
 		for _, taskID := range tasks[id] {
-			s.readTask(taskID, snap, m.suspects)
+			s.readTask(taskID, snap, m.avoids)
 		}
 		s.addChanges(u, snap, s.endpoints(snap, m.ports), tasks[id])
 	}
@@ -266,7 +287,7 @@ func (m *meshTable) peer(n *cluster.Node) *protocol.Peer {
 	if n == nil || n.NoDataPlane || n.DataAddr == "" && n.Status.State == swarm.NodeStateUnknown {
 		return nil
 	}
-	p := &protocol.Peer{NodeID: n.ID, Addr: n.DataAddr, Down: n.Status.State == swarm.NodeStateDown}
+	p := &protocol.Peer{NodeID: n.ID, Addr: n.DataAddr, Down: n.Failed()}
 	// The next leader must compute the same entry, and does not know which nodes were suspect before they went Down.
 	p.Suspect = m.suspects[n.ID] && !p.Down
 	p.WireGuard = m.wireGuard(n)

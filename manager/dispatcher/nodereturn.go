@@ -11,13 +11,13 @@ import (
 )
 
 // This file handles a node that reconnects after it was marked Down. The node reports which tasks still run there.
-// Those that have not been replaced are resumed: the order to stop them is canceled, so their containers need no
+// Those whose replacements are not ready are resumed: the order to stop them is canceled, so their containers need no
 // restart.
 
 const (
 	// resumeAttempts limits the attempts to resume a node's tasks in the transaction that marks it as Ready. After that,
 	// the node becomes Ready without them, and they restart.
-	resumeAttempts = 3
+	resumeAttempts = 5
 	// stopOrdersLimit is how long a node's return waits for the orchestrator.
 	stopOrdersLimit = time.Second
 )
@@ -25,12 +25,16 @@ const (
 // awaitStopOrders waits until the orchestrator has acted on a node that has just gone down. Otherwise, desired states
 // of Shutdown that are being committed would arrive after the node's return, and nothing would revert them.
 func (s *session) awaitStopOrders(ctx context.Context, running []string) {
+	for s.d.isGoingDown(s.nodeID) {
+		if !retry.Sleep(ctx, minCheckInterval) {
+			return
+		}
+	}
 	for began := time.Now(); time.Since(began) < stopOrdersLimit; {
 		snap := s.d.cfg.Store.Snapshot()
 		due := slices.ContainsFunc(running, func(id string) bool {
 			t := snap.Task(id)
-			// The task could resume, and its node is Down, but the orchestrator has not told it to stop yet.
-			return t != nil && t.Wanted() && orchestrator.Kept(snap, t)
+			return t != nil && orchestrator.StopDue(snap, t)
 		})
 		if !due || !retry.Sleep(ctx, minCheckInterval) {
 			return
@@ -38,8 +42,14 @@ func (s *session) awaitStopOrders(ctx context.Context, running []string) {
 	}
 }
 
+// isGoingDown reports whether the status Down is being committed for a node.
+func (d *Dispatcher) isGoingDown(nodeID string) bool {
+	_, is := d.goingDown.Load(nodeID)
+	return is
+}
+
 // storeReturn stores the change that marks the node as Ready. If the node was Down, those of its running tasks continue
-// that have not been replaced.
+// whose replacements are not ready.
 func (s *session) storeReturn(ctx context.Context, ready cluster.Change, running []string) error {
 	s.awaitStopOrders(ctx, running)
 	store := s.d.cfg.Store

@@ -36,6 +36,10 @@ func (w *world) replaceLost() {
 	w.commit(cluster.PatchTask("t1", cluster.TaskPatch{DesiredState: swarm.TaskStateShutdown}), cluster.CreateOf(next))
 }
 
+func (w *world) startReplacement(state swarm.TaskState) {
+	w.commit(cluster.PatchTask("t2", cluster.TaskPatch{NodeID: "n2", Status: &swarm.TaskStatus{State: state}}))
+}
+
 // strand is loseOnlyReplica and replaceLost.
 func (w *world) strand() *fakeAgent {
 	b := w.loseOnlyReplica()
@@ -99,8 +103,7 @@ func TestNodeReturnsAlthoughItsTasksAreTooLargeToStore(t *testing.T) {
 func TestKeptReplicaLosesItsRouteWhenItWillNotContinue(t *testing.T) {
 	for name, change := range map[string]func(*world){
 		"replaced": func(w *world) {
-			assigned := &swarm.TaskStatus{State: swarm.TaskStateAssigned}
-			w.commit(cluster.PatchTask("t2", cluster.TaskPatch{NodeID: "n2", Status: assigned}))
+			w.startReplacement(swarm.TaskStateRunning)
 		},
 		"drained": func(w *world) {
 			n := *w.store.Snapshot().Node("n1")
@@ -120,4 +123,19 @@ func TestKeptReplicaLosesItsRouteWhenItWillNotContinue(t *testing.T) {
 			w.expectRoutes(b, "", name)
 		})
 	}
+}
+
+func TestNodeReturnsBeforeItsReplacementIsReady(t *testing.T) {
+	inWorld(t, func(w *world) {
+		b := w.strand()
+		defer b.close()
+		w.startReplacement(swarm.TaskStateStarting)
+		w.expectRoutes(b, "t1 ", "while the replacement starts")
+		a := w.connectWithHello("n1", protocol.Hello{DataPlane: true, Running: []string{"t1"}})
+		defer a.close()
+		w.expectRoutes(b, "t1 ", "after the return")
+		if old, next := a.desired("t1"), b.desired("t2"); old != swarm.TaskStateRunning || next != swarm.TaskStateRemove {
+			t.Errorf("the returned task is told %q, and its replacement %q", old, next)
+		}
+	})
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/base/silence"
 )
 
 // This file prevents cascading failures. A node that is silent (sends no heartbeats) is marked Down, which causes work:
@@ -12,13 +14,6 @@ import (
 // more nodes miss heartbeats. So the leader extends the timeout under load, and limits how many nodes connect at once.
 
 const (
-	// A mass silence is one of more than a third of the nodes, in a cluster with at least minMassCluster ready ones.
-	// A smaller cluster cannot overload its leader, and several of its machines may well fail together.
-	minMassCluster = 10
-	// massSilenceFactor multiplies the silence that makes a node Down during a mass silence. The wait is bounded,
-	// because a whole zone may really have failed.
-	massSilenceFactor = 10
-
 	// With this many new sessions in one period, a silent node may be waiting for its TLS handshake. That counts as a
 	// mass silence.
 	massArrival = 20
@@ -42,7 +37,7 @@ type overload struct {
 	lag      time.Duration // the greatest recent delay of a timer
 	lagAt    time.Time
 	massSeen time.Time // when a mass silence was last seen
-	small    bool      // fewer than minMassCluster nodes are ready
+	small    bool      // the cluster is too small to overload its leader
 }
 
 // observeLag records how late a timer has fired.
@@ -53,9 +48,9 @@ func (o *overload) observeLag(now time.Time, lag time.Duration) {
 }
 
 // observeSilence records how many of the ready nodes are silent. It reports whether a mass silence has begun.
-func (o *overload) observeSilence(now time.Time, silent, ready int, t timing) (begun bool) {
-	o.small = ready < minMassCluster
-	if o.small || 3*silent <= ready {
+func (o *overload) observeSilence(now time.Time, count silence.Count, t timing) (begun bool) {
+	o.small = !count.IsLargeCluster()
+	if !count.IsMass() {
 		return false
 	}
 	begun = !o.massSilence(now, t)
@@ -65,14 +60,14 @@ func (o *overload) observeSilence(now time.Time, silent, ready int, t timing) (b
 
 // observeArrivals records how many sessions have begun in the last period.
 func (o *overload) observeArrivals(now time.Time, sessions uint64) {
-	if sessions >= massArrival {
+	if sessions >= massArrival && !o.small {
 		o.massSeen = now
 	}
 }
 
 // massSilence reports whether many nodes are silent, or were so recently that the last ones are still returning.
 func (o *overload) massSilence(now time.Time, t timing) bool {
-	return !o.small && now.Sub(o.massSeen) <= t.downAfter()
+	return now.Sub(o.massSeen) <= t.downAfter()
 }
 
 // downAfter returns the silence after which a node is Down, unless there is a mass silence.
@@ -87,7 +82,7 @@ func (d *Dispatcher) extendReturn(now time.Time, sessions uint64) {
 	defer d.mu.Unlock()
 	t := d.timing
 	if sessions >= massArrival && now.Sub(d.returnedBy) < t.suspectAfter() &&
-		now.Sub(d.created) < 2*massSilenceFactor*t.reconnectWindow() {
+		now.Sub(d.created) < 2*silence.MassFactor*t.reconnectWindow() {
 		d.returnedBy = later(d.returnedBy, now.Add(min(2*t.reconnectWindow(), t.downAfter())))
 	}
 }

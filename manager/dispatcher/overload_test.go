@@ -97,7 +97,7 @@ func TestMassSilenceDelaysDown(t *testing.T) {
 
 func TestLastNodesOfAMassSilenceMayReturn(t *testing.T) {
 	inWorld(t, func(w *world) {
-		for _, a := range w.connectMany(minMassCluster)[:5] {
+		for _, a := range w.connectMany(10)[:5] {
 			a.close()
 		}
 		time.Sleep(10 * time.Second)

@@ -93,7 +93,7 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 			continue
 		}
 		if t.NeedsIngress() || len(now.Domains)+len(now.Expected) > 0 || svc.UpdateStatus != nil || before.about != nil ||
-			t.Status.Err != "" || now.HealthTimeout > 0 {
+			t.Status.Err != "" || now.HealthTimeout > 0 || now.Failover {
 			changed[t.ID] = now
 		}
 	}

@@ -23,6 +23,7 @@ const dialTimeout = 5 * time.Second
 // pendingStream is a stream that an agent was asked for and has not opened yet.
 type pendingStream struct {
 	session   *session
+	lasting   bool              // see WithLastingStreams
 	result    chan streamResult // capacity 1
 	abandoned bool              // guarded by the dispatcher's mu; the caller of Dial has returned
 }
@@ -37,6 +38,14 @@ type streamResult struct {
 type nodeStream struct {
 	net.Conn
 	session *session
+}
+
+type lastingKey struct{}
+
+// WithLastingStreams returns a context with which [Dispatcher.Dial] opens streams that outlast the node's session, and
+// so a short interruption. The caller must notice by other means if the node has failed.
+func WithLastingStreams(ctx context.Context) context.Context {
+	return context.WithValue(ctx, lastingKey{}, true)
 }
 
 // CloseWrite closes the writing half of the stream; reading continues.
@@ -60,10 +69,10 @@ func (d *Dispatcher) Dial(ctx context.Context, nodeID string) (net.Conn, error) 
 		d.mu.Unlock()
 		return nil, fmt.Errorf("node %s is not available", nodeID)
 	}
-	p := &pendingStream{session: s, result: make(chan streamResult, 1)}
+	p := &pendingStream{session: s, lasting: ctx.Value(lastingKey{}) != nil, result: make(chan streamResult, 1)}
 	d.pending[id] = p
 	d.mu.Unlock()
-	s.request(protocol.ToAgent{Stream: &protocol.StreamRequest{ID: id}})
+	s.request(protocol.ToAgent{Stream: &protocol.StreamRequest{ID: id}, StreamLasts: p.lasting})
 	select {
 	case r := <-p.result:
 		return r.conn, r.err
@@ -147,7 +156,9 @@ func (d *Dispatcher) deliver(p *pendingStream, s *nodeStream) bool {
 	if p.abandoned {
 		return false
 	}
-	d.streams[s] = true
+	if !p.lasting {
+		d.streams[s] = true
+	}
 	p.result <- streamResult{conn: s}
 	return true
 }

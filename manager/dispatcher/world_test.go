@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -93,6 +94,8 @@ type world struct {
 	store    *fakeStore
 	d        *Dispatcher
 	managers []protocol.ManagerAddr // guarded by the store's lock
+	// keptAliveUntil is when the keepalives of n1 end.
+	keptAliveUntil atomic.Pointer[time.Time]
 }
 
 const (
@@ -121,11 +124,13 @@ func inWorldAfter(t *testing.T, former func() Former, f func(w *world)) {
 		w.commit(cluster.CreateOf(node("n1")), cluster.CreateOf(node("n2")), cluster.CreateOf(svc))
 		<-store.events
 		w.d = New(Config{
-			Store:    store,
-			Logger:   slog.New(slog.DiscardHandler),
-			IDs:      cluster.SeededIDs(1),
-			Managers: w.listManagers,
-			Former:   former(),
+			Store:     store,
+			Logger:    slog.New(slog.DiscardHandler),
+			IDs:       cluster.SeededIDs(1),
+			Managers:  w.listManagers,
+			Former:    former(),
+			NodeID:    "leader",
+			Keepalive: w.lastKeepalive,
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)

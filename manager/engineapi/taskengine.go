@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/manager/dispatcher"
 )
 
 // taskEngine handles /miniswarm/tasks/{id}/engine/...: the part of the Engine API that is about a task's container, on
@@ -67,6 +69,9 @@ func (s *Server) taskEngineOnLeader(c Manager, w http.ResponseWriter, r *http.Re
 	if n := snap.Node(t.NodeID); n != nil && n.Status.State == swarm.NodeStateDown {
 		return apierror.Unavailable(
 			"node %s of task %s is down; run 'miniswarm doctor' there, or choose a task on another node", node, t.ID)
+	}
+	if t.OneOff != nil && strings.HasSuffix(r.URL.Path, "/attach") { // the client also follows the task's status
+		r = r.WithContext(dispatcher.WithLastingStreams(r.Context()))
 	}
 	proxy := s.nodeProxy(c, t.NodeID, fmt.Sprintf("cannot reach task %s on node %s", t.ID, node))
 	proxy.FlushInterval = -1 // the output of a command must not wait for a full buffer

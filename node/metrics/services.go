@@ -3,8 +3,6 @@ package metrics
 import (
 	"slices"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
@@ -107,7 +105,7 @@ func useSeries(name, help string, value func(*usage.ServiceStats) usage.Value) s
 func countReplicas(snap *cluster.Snapshot, s *cluster.Service) (wanted, running int) {
 	slots := map[string]bool{} // whether each runs; a slot has two tasks while one replaces the other
 	for t := range snap.TasksOfService(s.ID) {
-		if n := snap.Node(t.NodeID); t.Wanted() && (n == nil || n.Status.State != swarm.NodeStateDown) {
+		if t.Wanted() && !snap.Node(t.NodeID).Failed() {
 			if t.Running() && !slots[t.SlotName()] {
 				running++
 			}

@@ -231,7 +231,7 @@ func TestReplicaVolumesOfAnOldServiceOutlastRestarts(t *testing.T) {
 
 	c.typed(t, "update --dispatcher-heartbeat 1s")
 	s.check(c.StopDaemon(t.Context(), host))
-	c.untilPrinted(t, "service ps --no-trunc app_db", "its daemon is stopped")
+	c.waitNodeState(t, host, "Down")
 	s.check(c.StartDaemon(t.Context(), host))
 	expectSameContainers(t, []replica{s.db}, c.waitRunning(t, "app_db", 1))
 	s.check(c.StopDaemon(t.Context(), host))

@@ -58,7 +58,7 @@ func TestSilentNodeKeepsWhatCannotMove(t *testing.T) {
 	c.docker(t, "vm2", "exec", client.id, "/witness", "get", "http://db:8000/")
 	must(c.Resume)
 	expectKept()
-	must(c.StopDaemon)
+	must(c.KillDaemon)
 	waitGivenUp()
 	must(c.StartDaemon)
 	expectKept()

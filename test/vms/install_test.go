@@ -31,7 +31,7 @@ func installPackage(t *testing.T, m *machine, name string) {
 func createCluster(t *testing.T) {
 	command := "miniswarm init --advertise-addr " + vm1.ipv4()
 	if !kvmWorks() {
-		// An emulated daemon cannot restart in three seconds. This is the manual's advice for slow machines.
+		// An emulated daemon cannot restart in three seconds. This is the manual's advice for an upgrade from 0.8.
 		command += " --dispatcher-heartbeat 20s"
 	}
 	t.Log(vm1.run(t, command+" 2>&1"))

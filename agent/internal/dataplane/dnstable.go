@@ -10,10 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
-// nameTable converts the leader's routing table to the DNS records for service discovery on this node's overlay
+// NameTable converts the leader's routing table to the DNS records for service discovery on this node's overlay
 // networks. clients are the node's containers, by the address from which they send queries. A backend is a replica in
 // the routing table. A member is a service that is part of a replicated store, such as etcd.
-func nameTable(node *cluster.Node, networks []*cluster.Network, services []protocol.MeshService,
+func NameTable(node *cluster.Node, networks []*cluster.Network, services []protocol.MeshService,
 	clients map[netip.Addr]names.Client,
 ) names.Table {
 	t := names.Table{Clients: encryptedFirst(clients, networks)}

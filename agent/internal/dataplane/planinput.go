@@ -75,7 +75,7 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 }
 
 // markKept returns the peers, with Kept set for those that are down and still have replicas in the table. Those
-// replicas can run nowhere else, so they keep their traffic while the machine responds to pings.
+// replicas have no ready replacement, so they keep their traffic while the machine responds to pings.
 func markKept(peers []plan.Node, services []protocol.MeshService) []plan.Node {
 	down := map[string]int{} // index by node id
 	for i := range peers {

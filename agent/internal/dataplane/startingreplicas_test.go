@@ -18,7 +18,7 @@ func TestHowFarAStartingReplicaIsReached(t *testing.T) {
 				Networks: []protocol.BackendAddr{{NetworkID: "back", Addr: "10.0.1.5"}},
 			}},
 		}
-		tasks := nameTable(node, []*cluster.Network{back}, []protocol.MeshService{s}, nil).Networks[0].Services[0].Tasks
+		tasks := NameTable(node, []*cluster.Network{back}, []protocol.MeshService{s}, nil).Networks[0].Services[0].Tasks
 		if (len(tasks) == 1) != c.listed || c.listed && tasks[0].OnlyListed == c.inside {
 			t.Errorf("%+v: the names have %+v", c, tasks)
 		}

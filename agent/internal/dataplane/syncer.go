@@ -389,7 +389,7 @@ func (s *Syncer) updateNames() {
 	if s.cfg.Names == nil || !known || node == nil {
 		return
 	}
-	err := s.cfg.Names.Set(nameTable(node, networks, services, s.cfg.Clients()))
+	err := s.cfg.Names.Set(NameTable(node, networks, services, s.cfg.Clients()))
 	switch {
 	case err == nil:
 		s.namesErr = ""

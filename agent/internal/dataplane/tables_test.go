@@ -120,7 +120,7 @@ func TestNameTable(t *testing.T) {
 			},
 		},
 	}}
-	if d := cmp.Diff(want, nameTable(node, networks, services, nil), addresses); d != "" {
+	if d := cmp.Diff(want, NameTable(node, networks, services, nil), addresses); d != "" {
 		t.Errorf("names (-want +got):\n%s", d)
 	}
 
@@ -199,7 +199,7 @@ func TestReplicasKeepTheirOwnPortsAndAliases(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("ports lead to %q, want %q", got, want)
 	}
-	task := nameTable(node, networks, services, nil).Networks[0].Services[0].Tasks[0]
+	task := NameTable(node, networks, services, nil).Networks[0].Services[0].Tasks[0]
 	if !slices.Equal(task.Lacks, []string{"new"}) {
 		t.Errorf("the old replica lacks the aliases %q, want new", task.Lacks)
 	}

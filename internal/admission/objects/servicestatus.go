@@ -8,8 +8,8 @@ import (
 )
 
 // ServiceStatus returns the counts that "service ls" shows: running and desired tasks. A global service wants a task on
-// every suitable node. The orchestrator has created these tasks, so that they are counted here; tasks on nodes that are
-// down are not.
+// every suitable node. The orchestrator has created these tasks, so that they are counted here; tasks on nodes that
+// have failed are not.
 func ServiceStatus(snap *cluster.Snapshot, svc *cluster.Service) *swarm.ServiceStatus {
 	if jobs.Is(svc.Spec.Mode) {
 		return jobs.Status(snap, svc)
@@ -17,8 +17,7 @@ func ServiceStatus(snap *cluster.Snapshot, svc *cluster.Service) *swarm.ServiceS
 	st := &swarm.ServiceStatus{}
 	counted := make(map[string]bool) // a node has two wanted tasks while one replaces the other
 	for t := range snap.TasksOfService(svc.ID) {
-		n := snap.Node(t.NodeID)
-		up := n == nil || n.Status.State != swarm.NodeStateDown
+		up := !snap.Node(t.NodeID).Failed()
 		if up && t.Wanted() && t.Status.State == swarm.TaskStateRunning {
 			st.RunningTasks++
 		}

@@ -48,11 +48,18 @@ func Show(ctx context.Context, name string) (u Unit) {
 }
 
 // PoweringOff reports whether systemd is shutting this machine down without starting it again.
-func PoweringOff(ctx context.Context) bool {
+func PoweringOff(ctx context.Context) bool { return isStarting(ctx, "poweroff.target", "halt.target") }
+
+// Rebooting reports whether systemd is shutting this machine down to start it again.
+func Rebooting(ctx context.Context) bool {
+	return isStarting(ctx, "reboot.target", "kexec.target", "soft-reboot.target")
+}
+
+func isStarting(ctx context.Context, targets ...string) bool {
 	if !Runs() {
 		return false
 	}
-	out, _ := exec.CommandContext(ctx, "systemctl", "list-jobs", "--no-legend", "--full",
-		"poweroff.target", "halt.target").Output()
+	args := append([]string{"list-jobs", "--no-legend", "--full"}, targets...)
+	out, _ := exec.CommandContext(ctx, "systemctl", args...).Output()
 	return strings.Contains(string(out), ".target")
 }

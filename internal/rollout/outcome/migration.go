@@ -118,7 +118,7 @@ func RunningMigration(snap *cluster.Snapshot, svc *cluster.Service, now time.Tim
 		}
 		for t := range snap.TasksOfService(peer.ID) {
 			hasStarted := t.Status.State == swarm.TaskStateStarting || t.Status.State == swarm.TaskStateRunning
-			if n := snap.Node(t.NodeID); n == nil || n.Status.State == swarm.NodeStateDown {
+			if n := snap.Node(t.NodeID); n == nil || n.Failed() {
 				continue
 			}
 			if hasStarted && !predates(release, peer, t, began) && Migrating(snap, peer, t, now) {

@@ -54,6 +54,9 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baselin
 	}
 	r.Domains = domain.InLabels(labels)
 	r.Rollback = IsRestored(snap, svc, t)
+	if old := snap.Task(t.Replaces); old != nil {
+		r.Failover = old.Status.State == swarm.TaskStateRunning && snap.Node(old.NodeID).Failed()
+	}
 	urgentRollback := r.Rollback && !mayWait(snap, svc)
 	r.Lenient = !isOfUpdate(snap, svc, t) || urgentRollback
 	if hasBaseline(t) {

@@ -117,7 +117,7 @@ func Status(snap *cluster.Snapshot, svc *cluster.Service) *swarm.ServiceStatus {
 			st.CompletedTasks++
 		case s.Failed():
 			st.DesiredTasks++
-		case s.Active != nil && nodeIsUp(snap, s.Active.NodeID):
+		case s.Active != nil && !snap.Node(s.Active.NodeID).Failed():
 			st.DesiredTasks++
 			if s.Active.Running() {
 				st.RunningTasks++
@@ -128,9 +128,4 @@ func Status(snap *cluster.Snapshot, svc *cluster.Service) *swarm.ServiceStatus {
 		st.DesiredTasks = *m.MaxConcurrent
 	}
 	return st
-}
-
-func nodeIsUp(snap *cluster.Snapshot, id string) bool {
-	n := snap.Node(id)
-	return n == nil || n.Status.State != swarm.NodeStateDown
 }
