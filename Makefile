@@ -97,7 +97,7 @@ test-short: ## Run the tests that need neither root nor Docker
 	$(TESTRUN) "go test -short ./..."
 
 # The release from which the virtual machines upgrade, packaged by its own Makefile.
-OLD_PACKAGE = /var/lib/miniswarm-releases/075d2c46.deb
+OLD_PACKAGE = /var/lib/miniswarm-releases/3b4cba4d.deb
 /var/lib/miniswarm-releases/%.deb:
 	work=$$(mktemp -d) && trap 'rm -rf "$$work"' EXIT && git archive $* | tar -x -C "$$work" && \
 		$(MAKE) -C "$$work" packages ARCHS=amd64 CLIENTS= COMMIT=+$* SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct $*) && \

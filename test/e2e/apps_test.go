@@ -26,8 +26,6 @@ type application struct {
 	files  map[string]string // what the README has the owner write, such as a password
 	data   string            // the service that keeps the records
 	scales string            // a service that may have more replicas, if there is one
-	// anonymous has the services whose only data is in anonymous volumes.
-	anonymous []string
 
 	good        edit    // a release that works
 	crash       edit    // a mistake that makes a program exit

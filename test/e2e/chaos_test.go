@@ -101,13 +101,12 @@ type chaos struct {
 	numbers   atomic.Int64
 
 	// These change between steps, or in an event that is alone.
-	server                                string            // the host that has the project, or "" for a laptop
-	volumes                               map[string]string // by ledger
-	on07                                  bool              // until the step with the upgrade has ended
-	played                                chaosScript
-	step                                  *stepState
-	facts                                 chaosFacts // after the last step
-	writes, unpromised, requests, advised int
+	server                    string            // the host that has the project, or "" for a laptop
+	volumes                   map[string]string // by ledger
+	played                    chaosScript
+	step                      *stepState
+	facts                     chaosFacts // after the last step
+	writes, requests, advised int
 
 	mu         sync.Mutex
 	project    chaosProject          // without a mistake
@@ -148,7 +147,7 @@ func newChaos(t *testing.T, binary string, script chaosScript) *chaos {
 	if script.events().has("grow") {
 		c.server = "vm1"
 	}
-	if c.on07 = script.events().has("upgrade"); c.on07 {
+	if script.events().has("upgrade") {
 		binary = releasedBinary(t, latestRelease)
 	}
 	c.testCluster = startChaosHosts(t, binary)
@@ -156,7 +155,7 @@ func newChaos(t *testing.T, binary string, script chaosScript) *chaos {
 		c.hostLocks[h.Name] = new(sync.Mutex)
 		c.access.nodes = append(c.access.nodes, h.Addr)
 	}
-	c.project = chaosProject{Registry: c.Registry(), Monitor: c.monitor.dir, OnServer: c.server != "", From07: c.on07}
+	c.project = chaosProject{Registry: c.Registry(), Monitor: c.monitor.dir, OnServer: c.server != ""}
 	return c
 }
 
@@ -175,7 +174,7 @@ func (c *chaos) play() {
 			continue // deployFirst has played it
 		}
 		if c.playStep(ctx, step); step.has("upgrade") && len(c.violations) == 0 {
-			c.finishUpgrade(ctx)
+			c.playStep(ctx, chaosStep{{name: "release", args: []string{"nothing"}}})
 		}
 		if len(c.violations) > 0 || c.t.Failed() {
 			return
@@ -303,9 +302,8 @@ func (c *chaos) logTo(dir string) {
 // report prints the run's figures, and after a failure the script up to the step that has failed.
 func (c *chaos) report() {
 	t := c.t
-	t.Logf("%s: %d events in %d steps; %d acknowledged writes, %d of them lost in a failover of 0.7; "+
-		"%d requests in planned changes; %d commands from doctor",
-		filepath.Base(t.Name()), len(c.played.events()), len(c.played), c.writes, c.unpromised, c.requests, c.advised)
+	t.Logf("%s: %d events in %d steps; %d acknowledged writes; %d requests in planned changes; %d commands from doctor",
+		filepath.Base(t.Name()), len(c.played.events()), len(c.played), c.writes, c.requests, c.advised)
 	if len(c.violations) == 0 && !t.Failed() {
 		return
 	}

@@ -176,14 +176,8 @@ func (c *chaos) drain(ctx context.Context, e chaosEvent) error {
 // move takes another target if the ledger is on the event's.
 func (c *chaos) move(ctx context.Context, e chaosEvent) error {
 	ledger, target := e.args[0], e.args[1]
-	if c.volumes[ledger] == "" { // 0.7 cannot move it
-		ledger = "named"
-	}
 	if c.facts[ledger+" node"] == target {
 		target = c.others(target)[0]
-	}
-	if c.unpromised > 0 { // a move rightly refuses to overwrite what a failover of 0.7 may have left there
-		c.command(ctx, chaosEvent{on: e.on}, "volume", "rm", "--outdated", "--node", target, c.volumes[ledger])
 	}
 	r := c.command(ctx, e, "volume", "move", c.volumes[ledger], target)
 	c.expectSuccess(e, r)
@@ -207,14 +201,6 @@ func (c *chaos) rollingUpgrade(ctx context.Context, _ chaosEvent) error {
 	return nil
 }
 
-// finishUpgrade follows the manual: directories become volumes at the next deployment, and older backups lack them.
-func (c *chaos) finishUpgrade(ctx context.Context) {
-	c.on07, c.backup = false, nil
-	if c.playStep(ctx, chaosStep{{name: "release", args: []string{"nothing"}}}); len(c.violations) == 0 {
-		c.findVolumes()
-	}
-}
-
 // findVolumes looks up the names that miniswarm has given to the ledgers' volumes.
 func (c *chaos) findVolumes() {
 	c.volumes = map[string]string{}
@@ -222,10 +208,10 @@ func (c *chaos) findVolumes() {
 		eventually(c.t, "ledger "+ledger+" has a volume", stepTimeout, func() error {
 			out := c.miniswarm(c.t, "vm1", "volume", "ls", "--quiet", "--filter", "service="+chaosStack+"_"+ledger)
 			names := slices.DeleteFunc(strings.Fields(out), func(name string) bool { return strings.Contains(name, ".conf") })
-			if len(names) != 1 && !c.on07 {
+			if len(names) != 1 {
 				return fmt.Errorf("it has %q", names)
 			}
-			c.volumes[ledger] = strings.Join(names, "")
+			c.volumes[ledger] = names[0]
 			return nil
 		})
 	}

@@ -35,9 +35,8 @@ func init() {
 		"move": {play: (*chaos).move, weight: 6, command: true,
 			params: params{ledgerNames(), chaosHosts}},
 		// A script that begins with this event deploys on a single server, and only then adds the others.
-		"grow": {alone: true},
-		// The last release does not stop a container that a person has revived.
-		"upgrade": {play: (*chaos).rollingUpgrade, notBeside: []string{"docker-restart", "docker-stop"}},
+		"grow":    {alone: true},
+		"upgrade": {play: (*chaos).rollingUpgrade},
 
 		"backup": {play: (*chaos).makeBackup, weight: 3, command: true},
 		"restore": {play: (*chaos).restoreVolume, weight: 2, command: true, alone: true,

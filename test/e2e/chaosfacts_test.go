@@ -81,9 +81,7 @@ func (c *chaos) observe(ctx context.Context) (chaosFacts, error) {
 		facts[service+" replicas"] = strconv.Itoa(len(hosts[service]))
 	}
 	for _, l := range chaosLedgers {
-		if !c.on07 || !l.failsOverIn07 {
-			facts[l.Name+" node"] = strings.Join(hosts[l.Name], " ")
-		}
+		facts[l.Name+" node"] = strings.Join(hosts[l.Name], " ")
 	}
 	return facts, nil
 }

@@ -76,16 +76,6 @@ func (c *chaos) expectRestore(ledger string) {
 	c.step.unsaved[ledger] = period{c.backup.began, time.Now()}
 }
 
-// failovers can start a replica on another node.
-var failovers = []string{"drain", "power-cut", "partition", "kill-daemon", "restart-engine", "kill-engine"}
-
-// mayLose reports whether a step can take a ledger off a host without its data, because nodes still run 0.7.
-func (s chaosStep) mayLose(l chaosLedger, host string) bool {
-	return l.failsOverIn07 && s.has("upgrade") && slices.ContainsFunc(s, func(e chaosEvent) bool {
-		return slices.Contains(failovers, e.name) && (e.args[0] == "all" || e.args[0] == host)
-	})
-}
-
 // checkRecords is check 1.
 func (c *chaos) checkRecords(l chaosLedger) {
 	records := c.records[l.Name]
@@ -96,10 +86,7 @@ func (c *chaos) checkRecords(l chaosLedger) {
 		return
 	}
 	c.writes += records.take().written
-	unpromised := slices.ContainsFunc(c.monitor.hostsLeftBy(l.Name), func(host string) bool {
-		return c.step.events.mayLose(l, host)
-	})
-	if _, isLost := lost[unseen]; unseen != 0 && !isLost && !unpromised {
+	if _, isLost := lost[unseen]; unseen != 0 && !isLost {
 		c.violate(checkWrites, "a read of ledger %s has lacked the acknowledged record %d", l.Name, unseen)
 	}
 	if unsaved, restored := c.step.unsaved[l.Name]; restored {
@@ -113,12 +100,6 @@ func (c *chaos) checkRecords(l chaosLedger) {
 	}
 	numbers := slices.Sorted(maps.Keys(lost))
 	first, last := numbers[0], numbers[len(numbers)-1]
-	loss := fmt.Sprintf("ledger %s has lost %d records, from %d (%s) to %d (%s)", l.Name, len(lost),
+	c.violate(checkWrites, "ledger %s has lost %d records, from %d (%s) to %d (%s)", l.Name, len(lost),
 		first, lost[first].Format(chaosTime), last, lost[last].Format(chaosTime))
-	if unpromised {
-		c.unpromised += len(lost)
-		c.logf("%s in a failover of 0.7", loss)
-	} else {
-		c.violate(checkWrites, "%s", loss)
-	}
 }

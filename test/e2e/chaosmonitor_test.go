@@ -18,9 +18,8 @@ type processMonitor struct {
 	dir string // has the socket
 
 	mu       sync.Mutex
-	all      []monitoredProcess  // in the order of their starts
-	revived  map[string]bool     // tasks whose containers a person starts again
-	left     map[string][]string // by service, the hosts from which it has moved in this step
+	all      []monitoredProcess // in the order of their starts
+	revived  map[string]bool    // tasks whose containers a person starts again
 	overlaps [][2]monitoredProcess
 }
 
@@ -51,7 +50,7 @@ func startProcessMonitor(t *testing.T) *processMonitor {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &processMonitor{dir: dir, revived: map[string]bool{}, left: map[string][]string{}}
+	m := &processMonitor{dir: dir, revived: map[string]bool{}}
 	var running sync.WaitGroup
 	running.Go(func() {
 		for {
@@ -82,17 +81,13 @@ func (m *processMonitor) admit(conn net.Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p.revived = m.revived[p.task]
-	lastHost := p.host
 	for _, earlier := range m.all {
 		if earlier.service != p.service {
 			continue
 		}
-		if lastHost = earlier.host; earlier.runs() && !p.revived {
+		if earlier.runs() && !p.revived {
 			m.overlaps = append(m.overlaps, [2]monitoredProcess{earlier, p})
 		}
-	}
-	if lastHost != p.host {
-		m.left[p.service] = append(m.left[p.service], lastHost)
 	}
 	m.all = append(m.all, p)
 	_, _ = conn.Write([]byte{0}) // it may have been killed
@@ -101,7 +96,6 @@ func (m *processMonitor) admit(conn net.Conn) {
 func (m *processMonitor) beginStep() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	clear(m.left)
 	clear(m.revived)
 }
 
@@ -109,12 +103,6 @@ func (m *processMonitor) expectRevival(task string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.revived[task] = true
-}
-
-func (m *processMonitor) hostsLeftBy(service string) []string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return slices.Clone(m.left[service])
 }
 
 // processes returns all that a service has ever started.
@@ -137,9 +125,8 @@ func (c *chaos) checkWriters() {
 	overlaps := c.monitor.takeOverlaps()
 	for _, l := range chaosLedgers {
 		for _, pair := range overlaps {
-			// The first may have a ledger of its own: what a failover has left behind, or a move has made outdated.
-			hasOldCopy := pair[0].revived || c.step.events.mayLose(l, pair[0].host)
-			separate := hasOldCopy && pair[0].host != pair[1].host
+			// The first may have a ledger of its own: what a move has made outdated.
+			separate := pair[0].revived && pair[0].host != pair[1].host
 			if pair[0].service == l.Name && !separate {
 				c.violate(checkWriter, "ledger %s: miniswarm has started %s beside %s", l.Name, pair[1], pair[0])
 			}

@@ -19,8 +19,6 @@ const (
 type chaosLedger struct {
 	Name, Mount string
 	Port        int
-	// failsOverIn07 is set if miniswarm 0.7 starts it empty on another node.
-	failsOverIn07 bool
 }
 
 var chaosLedgers = []chaosLedger{
@@ -29,9 +27,9 @@ var chaosLedgers = []chaosLedger{
 	// miniswarm creates the first directory, and the user has created the second.
 	{Name: "created", Port: 9003, Mount: "/srv/created:/data"},
 	{Name: "existing", Port: 9004, Mount: "/srv/existing:/data"},
-	{Name: "anonymous", Port: 9005, Mount: "/data", failsOverIn07: true},
-	{Name: "declared", Port: 9006, failsOverIn07: true}, // its image has a VOLUME
-	{Name: "file", Port: 9007, Mount: "./ledger.db:/data/ledger.db", failsOverIn07: true},
+	{Name: "anonymous", Port: 9005, Mount: "/data"},
+	{Name: "declared", Port: 9006}, // its image has a VOLUME
+	{Name: "file", Port: 9007, Mount: "./ledger.db:/data/ledger.db"},
 }
 
 func ledgerNames() (names []string) {
@@ -51,8 +49,6 @@ type chaosProject struct {
 	Mistake              string // an argument of the event "broken"
 	// OnServer is set if the project is on a node. Its files then stay bind mounts, which would tie the site to that node.
 	OnServer bool
-	// From07 is set if miniswarm 0.7 deploys it first. Its ledgers then need the label that doctor asks for.
-	From07 bool
 }
 
 func (chaosProject) AllLedgers() []chaosLedger { return chaosLedgers }
@@ -98,7 +94,6 @@ services:
       - <<$.Monitor>>:/monitor:ro
       <<with .Mount>>- <<.>><<end>>
       <<if eq .Name "project">>- ./app.conf:/app.conf:ro<<end>>
-    <<if $.From07>>deploy: {labels: {miniswarm.stay-with-volumes: "true"}}<<end>>
 <<- end>>
 volumes:
   named:

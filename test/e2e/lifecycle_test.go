@@ -56,7 +56,7 @@ func djangoWithoutNamedVolumes(t *testing.T) {
 	} {
 		w.change(t, edit{file: "compose.yml", old: text})
 	}
-	w.app.anonymous, w.variant = []string{"db", "redis"}, "-anonymous"
+	w.variant = "-anonymous"
 	w.live(t, map[string]stepCells{})
 }
 

@@ -63,12 +63,6 @@ func (w *lifecycle) upgradeCluster(t *testing.T) {
 	w.must(t, "backup", filepath.Join(t.TempDir(), "before-upgrade.backup"))
 	w.nodeByNode(t, func(host string) { w.upgrade(t, host, latestRelease) })
 	w.must(t, "stack", "deploy")
-	if slices.Contains(w.app.anonymous, w.app.data) {
-		w.waitForOutput(t, "vm1", "doctor", "first deployed before miniswarm 0.8")
-	}
-	for _, service := range w.app.anonymous { // the next step deploys anew, without the label
-		w.must(t, "service", "update", "--stay-with-volumes=true", w.name+"_"+service)
-	}
 	expectSameContainers(t, before, w.containers(t))
 }
 

@@ -27,8 +27,11 @@ const level4Release = "0a9e312a"
 // level5Release is 0.6.
 const level5Release = "9276f4d1"
 
+// level6Release is 0.7.
+const level6Release = "075d2c46"
+
 // latestRelease is the commit from which most users upgrade.
-const latestRelease = "075d2c46"
+const latestRelease = "3b4cba4d"
 
 // releasedBinary returns the command of an earlier commit. A script builds it beforehand, because a compiler beside the
 // labs would starve their daemons.
@@ -82,7 +85,8 @@ func TestUpgradeFromFirstRelease(t *testing.T)  { testUpgradeFrom(t, firstReleas
 func TestUpgradeFromLevel3Release(t *testing.T) { testUpgradeFrom(t, level3Release, "0.4") }
 func TestUpgradeFromLevel4Release(t *testing.T) { testUpgradeFrom(t, level4Release, "0.5") }
 func TestUpgradeFromLevel5Release(t *testing.T) { testUpgradeFrom(t, level5Release, "0.6") }
-func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease, "0.7") }
+func TestUpgradeFromLevel6Release(t *testing.T) { testUpgradeFrom(t, level6Release, "0.7") }
+func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease, "0.8") }
 
 // testUpgradeFrom upgrades a cluster of a release node by node. No request fails and no container restarts. After each
 // step, all nodes take part in an update, whichever version leads.

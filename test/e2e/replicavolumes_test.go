@@ -204,8 +204,9 @@ func upgradeWithData(t *testing.T, release string) *replicaStack {
 	return s
 }
 
-func TestReplicaVolumesOfTheLastReleaseMove(t *testing.T) {
-	s := upgradeWithData(t, latestRelease)
+// 0.7 is the last release whose containers have real anonymous volumes.
+func TestReplicaVolumesOfAnOldServiceMove(t *testing.T) {
+	s := upgradeWithData(t, level6Release)
 	s.c.typed(t, "node update --availability drain --move-volumes --wait vm2")
 	s.expectNext("rows-b", "db-b", "conf-1")
 	expectParts(t, s.c.typed(t, "volume export -o - --node vm2", s.volume("data")), "rows-b")

@@ -88,12 +88,13 @@ func TestStandardReadersListALargeSparseFile(t *testing.T) {
 	}
 }
 
-// The writer of 0.6 made format 1, and that of 0.7 format 2.
+// The writer of 0.6 made format 1, that of 0.7 format 2, and that of 0.8 format 3.
 func TestReleasedFormatsStillOpen(t *testing.T) {
 	for name, wantParts := range map[string]int{
 		"format1.tar.gz": 5,
 		"format2.age.gz": 5,
 		"format2.tar.gz": 7, // two volumes were retried
+		"format3.tar.gz": 7,
 	} {
 		t.Run(name, func(t *testing.T) {
 			packed, err := os.ReadFile("testdata/" + name)
