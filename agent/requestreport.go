@@ -35,7 +35,7 @@ func (r *requestReporter) report() []byte {
 		}
 		report.Counts = append(report.Counts, usage.Counts{
 			TaskID: c.TaskID, ServiceID: c.ServiceID, Requests: bounded(c.Requests), Errors: bounded(c.Errors),
-			Open: bounded(uint64(max(c.Open, 0))), Time: c.Time, Longest: c.Longest,
+			Open: bounded(uint64(max(c.Open, 0))), Time: c.Time, Longest: c.Longest, Responded: c.Responded, Hung: c.Hung,
 		})
 	}
 	return report.Encode()

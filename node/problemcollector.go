@@ -63,6 +63,7 @@ func (s *problemCollector) findings(
 	var failing, load []doctor.Finding
 	s.lm.manager.Usage(func(h *usage.History) {
 		failing, unknown = checkup.FailingDomains(h, snap, now)
+		failing = append(failing, problems.HungReplicas(h, snap)...)
 		load = checkup.Load(h, snap, now)
 	})
 	return slices.Concat(

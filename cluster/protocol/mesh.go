@@ -75,6 +75,9 @@ type MeshService struct {
 	Hold bool `json:",omitempty"`
 	// Queue is set for the part of a hold in which no replica runs. Nodes then keep the SYNs of those connections.
 	Queue bool `json:",omitempty"`
+	// ComparesVersions is set during an update with an error rate limit. Reverse proxies then eject no hung replica,
+	// because the limit needs its errors.
+	ComparesVersions bool `json:",omitempty"`
 	// Backends are sorted by task id.
 	Backends []Backend
 }

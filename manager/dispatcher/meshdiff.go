@@ -91,7 +91,7 @@ func asDraining(b protocol.Backend) protocol.Backend {
 func sameEndpoints(a, b *protocol.MeshService) bool {
 	return a.Name == b.Name && a.BySource == b.BySource && a.Guarded == b.Guarded && slices.Equal(a.Ports, b.Ports) &&
 		slices.Equal(a.Domains, b.Domains) && a.Handover == b.Handover && a.Hold == b.Hold && a.Queue == b.Queue &&
-		slices.EqualFunc(a.Networks, b.Networks, protocol.MeshNetwork.Equal)
+		a.ComparesVersions == b.ComparesVersions && slices.EqualFunc(a.Networks, b.Networks, protocol.MeshNetwork.Equal)
 }
 
 // digest returns the digest of an entry, 0 for nil. parent is the id of the service that the entry is part of.

@@ -7,6 +7,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
 )
 
 // This file adds a service's domains to its entry in the routing table, and to each backend (replica) the container
@@ -29,6 +30,7 @@ func domainsOf(s *cluster.Service) serviceDomains {
 
 // addDomains adds the domains to the service's routing table entry.
 func (d *serviceDomains) addDomains(s *protocol.MeshService) {
+	s.ComparesVersions = len(d.list) > 0 && errorrate.IsEvaluated(&d.obj.Service)
 	if s.Domains, s.Guarded = d.list, d.restricted; d.restricted {
 		s.Domains = nil
 		for _, listed := range d.list {

@@ -105,3 +105,23 @@ func TestOldReplicasLosePort80ToADomain(t *testing.T) {
 		}
 	})
 }
+
+func TestProxiesLearnWhileAnUpdateComparesVersions(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.run("a", "n1")
+		agent := w.connect("n1")
+		defer agent.close()
+		for _, state := range []swarm.UpdateState{"completed", "updating", "paused"} {
+			w.editWeb(func(s *cluster.Service) {
+				s.Spec.Labels = map[string]string{cluster.LabelDomain: "a.test", "miniswarm.update.max-error-rate": "2%"}
+				s.UpdateStatus = &swarm.UpdateStatus{State: state, StartedAt: new(s.CreatedAt)}
+			})
+			synctest.Wait()
+			agent.mu.Lock()
+			if got := agent.mesh[webService].ComparesVersions; got != (state == "updating") {
+				w.t.Errorf("%s: %v", state, got)
+			}
+			agent.mu.Unlock()
+		}
+	})
+}

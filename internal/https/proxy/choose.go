@@ -97,7 +97,7 @@ func (r *route) chooseDraining(tried map[*replica]bool, drainedBefore time.Time)
 }
 
 func (r *route) leastBusy(tried map[*replica]bool, now time.Time) *replica {
-	const hadItsShare, avoided = 1 << 40, 1 << 41 // weigh more than any number of open requests
+	const hadItsShare, ejected, avoided = 1 << 40, 1 << 41, 1 << 42 // weigh more than any number of open requests
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.picks++
@@ -112,6 +112,8 @@ func (r *route) leastBusy(tried map[*replica]bool, now time.Time) *replica {
 		switch {
 		case m.avoided(now):
 			load += avoided
+		case r.stallOf(m.replica, now).awaitsTrial(now):
+			load += ejected
 		case m.failing.Load() && r.picks-m.picked < n:
 			// A replica that fails at once never has an open request, and would get them all. It still gets its
 			// share, because only requests can show that it is bad, or good again.
@@ -132,6 +134,7 @@ func (r *route) leastBusy(tried map[*replica]bool, now time.Time) *replica {
 	m := &r.members[best]
 	r.next, m.picked = best+1, r.picks
 	m.open.Add(1)
+	r.stallOf(m.replica, now).noteChosen(now)
 	return m.replica
 }
 
@@ -144,9 +147,12 @@ func (r *route) ofSource(client netip.Addr, tried map[*replica]bool, now time.Ti
 	var highest uint64
 	for i := range r.members {
 		m := &r.members[i]
-		score := mix(m.seed+source) >> 1
+		score := mix(m.seed+source) >> 2
 		if !m.avoided(now) {
 			score |= 1 << 63
+		}
+		if !r.stallOf(m.replica, now).awaitsTrial(now) {
+			score |= 1 << 62
 		}
 		if !tried[m.replica] && (best == nil || score > highest) {
 			best, highest = m.replica, score
@@ -154,6 +160,7 @@ func (r *route) ofSource(client netip.Addr, tried map[*replica]bool, now time.Ti
 	}
 	if best != nil {
 		best.open.Add(1)
+		r.stallOf(best, now).noteChosen(now)
 	}
 	return best
 }

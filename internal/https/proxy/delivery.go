@@ -72,7 +72,9 @@ func (d *delivery) run(options upstream.Options) {
 		awaited := route.awaitsSuccessor(now, d.proxy.limits.handover)
 		if to == nil {
 			d.pause(rs, route)
-		} else if d.attempt(&exchange{req: req, to: to, target: targetOf(d.r), began: now, late: late}, awaited) {
+		} else if d.attempt(&exchange{
+			req: req, to: to, target: targetOf(d.r), resource: resourceOf(d.r, route.bySource), began: now, late: late,
+		}, awaited) {
 			return
 		}
 		if d.began.IsZero() {
@@ -118,6 +120,7 @@ func (d *delivery) pause(rs *routes, route *route) {
 func (d *delivery) attempt(e *exchange, awaited bool) (done bool) {
 	req, to, began := e.req, e.to, e.began
 	d.task = to.task
+	to.service.requests.Add(1)
 	defer to.open.Add(-1)
 	e.track()
 	defer e.untrack()
@@ -129,6 +132,7 @@ func (d *delivery) attempt(e *exchange, awaited bool) (done bool) {
 	took := time.Since(began)
 	switch {
 	case err == nil && d.prefersPage(req):
+		e.noteResponse(took)
 		e.count(took, true)
 		req.Drop()
 		d.unavailable(d.admitted)

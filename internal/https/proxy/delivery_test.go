@@ -110,9 +110,10 @@ func TestDrainingAndCounts(t *testing.T) {
 			expect(t, c.get("/"), "200 b")
 		}
 		r.route(b)
-		counted(Counts{ServiceID: "s", TaskID: "a", Open: 1}, Counts{ServiceID: "s", TaskID: "b", Requests: 3})
+		counted(Counts{ServiceID: "s", TaskID: "a", Open: 1},
+			Counts{ServiceID: "s", TaskID: "b", Requests: 3, Responded: true})
 		expect(t, <-slow, "200")
-		counted(Counts{ServiceID: "s", TaskID: "a", Requests: 1, Time: time.Minute, Longest: time.Minute})
+		counted(Counts{ServiceID: "s", TaskID: "a", Requests: 1, Responded: true, Time: time.Minute, Longest: time.Minute})
 		counted()
 		if len(r.replicas) != 2 {
 			t.Errorf("the proxy remembers %v, want b and the service", r.replicas)

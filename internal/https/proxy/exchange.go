@@ -12,14 +12,16 @@ import (
 
 // exchange is one request at one replica, from its sending to the end of the response.
 type exchange struct {
-	req    *upstream.Request
-	to     *replica
-	target uint64
-	began  time.Time
+	req      *upstream.Request
+	to       *replica
+	target   uint64
+	resource uint64
+	began    time.Time
 	// late is set if the replica was already draining. Draining does not wait for such requests, or it might never end.
 	late      bool
 	responded atomic.Bool // the response headers have arrived
 	counted   atomic.Bool
+	hung      atomic.Bool // see noteUnanswered
 }
 
 // track lists the exchange as open at its replica, until untrack.
@@ -48,9 +50,7 @@ func (e *exchange) forwardResponse(took time.Duration) {
 	if e.req.Expired() {
 		e.abandoned(took)
 	} else {
-		now := e.began.Add(took)
-		e.to.times.add(e.target, took, now)
-		e.to.lastResponse.Store(&now)
+		e.noteResponse(took)
 	}
 	if e.req.GRPC() {
 		defer func() { e.count(took, e.req.Failed()) }() // the status comes last
@@ -64,13 +64,21 @@ func (e *exchange) forwardResponse(took time.Duration) {
 func (e *exchange) abandoned(waited time.Duration) {
 	last := e.to.lastResponse.Load()
 	unresponsive := last == nil || time.Since(*last) >= unresponsiveAfter
-	e.count(waited, waited >= minHang && e.req.Waits() && e.to.times.overdue(e.target, waited, unresponsive))
+	unanswered := waited >= minHang && e.req.Waits()
+	if unanswered {
+		e.noteUnanswered(waited)
+	}
+	e.count(waited, unanswered && e.to.service.byTarget.overdue(e.target, waited, unresponsive))
 }
 
 // countIfHanging counts a request that hangs, so that a client with a long timeout does not hide the failure.
 func (e *exchange) countIfHanging(now time.Time) {
 	waited := now.Sub(e.began)
-	if waited >= minOpenHang && !e.responded.Load() && e.req.Waits() && e.to.times.overdue(e.target, waited, false) {
+	if waited < minOpenHang || e.responded.Load() || !e.req.Waits() {
+		return
+	}
+	e.noteUnanswered(waited)
+	if e.to.service.byTarget.overdue(e.target, waited, false) {
 		e.count(waited, true)
 	}
 }

@@ -1,6 +1,9 @@
 package proxy
 
-import "time"
+import (
+	"reflect"
+	"time"
+)
 
 // This file avoids errors when replacing a single replica: the proxy holds requests, that is, keeps them waiting beyond
 // the usual retry timeout, until the new replica responds.
@@ -14,6 +17,12 @@ const maxHeld = 1024
 func (r *route) awaitsSuccessor(now time.Time, limit time.Duration) bool {
 	dead := len(r.members) == 0 && len(r.listed.Replicas)+len(r.listed.Behind) > 0
 	return r.listed.Handover && (len(r.draining) > 0 || !dead && now.Sub(r.changed) < limit)
+}
+
+// sameForHandover reports whether a route has no change that gives hope for a successor. An update's end gives none.
+func sameForHandover(a, b Route) bool {
+	a.ComparesVersions = b.ComparesVersions
+	return reflect.DeepEqual(a, b)
 }
 
 // hold restarts the retry timeout of a request, up to the time limit for a handover.

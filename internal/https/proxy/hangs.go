@@ -27,6 +27,15 @@ func targetOf(r *http.Request) uint64 {
 	return maphash.Comparable(targetSeed, [...]string{r.Method, r.Host, r.RequestURI})
 }
 
+// resourceOf returns the target by which replicas are compared for ejection. It omits the query, which may never
+// repeat, except with sticky sessions, where the query may name a session that only one replica has.
+func resourceOf(r *http.Request, sticky bool) uint64 {
+	if sticky {
+		return targetOf(r)
+	}
+	return maphash.Comparable(targetSeed, [...]string{r.Method, r.Host, r.URL.Path})
+}
+
 // responseTimes has the longest times that the replicas of one service have lately taken to begin a response. Only
 // responses make it forget, so it keeps what it knows while all requests hang.
 type responseTimes struct {
@@ -36,18 +45,34 @@ type responseTimes struct {
 }
 
 type generation struct {
-	byTarget map[uint64]time.Duration
+	byTarget map[uint64]targetTimes
 	longest  time.Duration
 }
 
-func (a *responseTimes) add(target uint64, took time.Duration, now time.Time) {
+type targetTimes struct {
+	longest     time.Duration
+	lastHealthy time.Time // of a response without an error, from a replica that is not on probation
+}
+
+func (a *responseTimes) add(target uint64, took time.Duration, healthy bool, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.recent.byTarget) >= generationSize || now.Sub(a.began) >= generationTime {
-		a.began, a.earlier, a.recent = now, a.recent, generation{byTarget: map[uint64]time.Duration{}}
+		a.began, a.earlier, a.recent = now, a.recent, generation{byTarget: map[uint64]targetTimes{}}
 	}
-	a.recent.byTarget[target] = max(a.recent.byTarget[target], took)
+	times := a.recent.byTarget[target]
+	times.longest = max(times.longest, took)
+	if healthy {
+		times.lastHealthy = now
+	}
+	a.recent.byTarget[target] = times
 	a.recent.longest = max(a.recent.longest, took)
+}
+
+func (a *responseTimes) lastHealthy(target uint64) time.Time {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.recent.byTarget[target].lastHealthy
 }
 
 // overdue reports whether a request has waited twice as long as any response for its target took. If there was none,
@@ -59,7 +84,7 @@ func (a *responseTimes) overdue(target uint64, waited time.Duration, unresponsiv
 	recent, isRecent := a.recent.byTarget[target]
 	earlier, isEarlier := a.earlier.byTarget[target]
 	if isRecent || isEarlier {
-		return waited > 2*max(recent, earlier)
+		return waited > 2*max(recent.longest, earlier.longest)
 	}
 	return unresponsive && waited > 2*max(a.recent.longest, a.earlier.longest)
 }

@@ -4,7 +4,7 @@
 //
 // Each request goes to the replica with the fewest open requests, or to the one that belongs to the client's address.
 // If the replica cannot be reached, the request goes to another one. If it fails later, only GET, HEAD, OPTIONS and
-// TRACE without a body are retried. Package upstream does the sending.
+// TRACE without a body are retried. A hung replica gets only trial requests. Package upstream does the sending.
 //
 // Requests read the table without a lock. What a replica has (connections, counts) lives outside of the table, so that
 // a new table disturbs nothing that it does not change. All methods are safe for concurrent use.
@@ -100,9 +100,9 @@ func New(o Options) *Proxy {
 func (p *Proxy) Apply(t Table) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	times := map[string]*responseTimes{} // by service
+	histories := map[string]*serviceHistory{}
 	for key, r := range p.replicas {
-		r.listed, times[key.service] = false, r.times
+		r.listed, histories[key.service] = false, r.service
 	}
 	serving, unreachable := map[*replica]bool{}, map[*replica]bool{}
 	old := p.routes.Load()
@@ -110,11 +110,11 @@ func (p *Proxy) Apply(t Table) error {
 		key := replicaKey{service, listed.TaskID, listed.Addr}
 		r := p.replicas[key]
 		if r == nil {
-			if times[service] == nil {
-				times[service] = &responseTimes{}
+			if histories[service] == nil {
+				histories[service] = &serviceHistory{}
 			}
 			r = newReplica(key, p.dial)
-			r.times = times[service]
+			r.service = histories[service]
 			p.replicas[key] = r
 		}
 		r.listed = true

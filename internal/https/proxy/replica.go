@@ -27,20 +27,22 @@ type replicaKey struct {
 type replica struct {
 	task    string
 	backend *upstream.Backend
-	listed  bool           // in the present table; guarded by Proxy.mu
-	times   *responseTimes // of its service
+	listed  bool // in the present table; guarded by Proxy.mu
+	service *serviceHistory
 
 	open          atomic.Int64
 	failing       atomic.Bool               // at least two of the last eight requests were errors
 	unreachableAt atomic.Pointer[time.Time] // when it could not be reached; nil after a response
 	lastResponse  atomic.Pointer[time.Time] // when its last response began
 	draining      atomic.Pointer[time.Time] // since when it drains; nil if it does not
+	stall         atomic.Pointer[stall]     // nil unless it hangs; written under mu
 	// failures never recovers, so that a replica which fails every other request cannot fill the log.
 	failures logthrottle.Failure
 
 	mu        sync.Mutex // guards the fields below
 	counts    Counts
 	recent    uint8 // a bit for each of the last requests, set for an error
+	probation int   // the responses that it still has to give after its last hang
 	exchanges map[*exchange]struct{}
 }
 
@@ -96,5 +98,6 @@ func (r *replica) takeCounts() Counts {
 	defer r.mu.Unlock()
 	c := r.counts
 	r.counts, c.Open = Counts{}, int(r.open.Load())
+	c.Hung = r.stall.Load().takeHung()
 	return c
 }

@@ -9,7 +9,6 @@ import (
 	"net/netip"
 	"net/url"
 	"path"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -59,7 +58,7 @@ func compile(t Table, old *routes, replicaOf replicaFinder) (*routes, error) {
 	for _, listed := range t.Routes {
 		s := hostOf(listed.Name)
 		r := newRoute(listed, rulesOf[cluster.Domain{Name: listed.Name, Path: listed.Path}], replicaOf)
-		if was := old.hosts[listed.Name].route(listed.Path); was != nil && reflect.DeepEqual(was.listed, listed) {
+		if was := old.hosts[listed.Name].route(listed.Path); was != nil && sameForHandover(was.listed, listed) {
 			r.changed = was.changed
 		}
 		s.routes, s.restricted = append(s.routes, r), s.restricted || r.restricted

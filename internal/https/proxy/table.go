@@ -30,7 +30,9 @@ type Route struct {
 	// Handover is set while the service's only replica is replaced. Requests that find no replica are then held for
 	// longer.
 	Handover bool `json:",omitempty"`
-	Replicas []Replica
+	// ComparesVersions is as in protocol.MeshService.
+	ComparesVersions bool `json:",omitempty"`
+	Replicas         []Replica
 	// Restricted is set if the route may be served only with its access restrictions. Its replicas are then in Behind,
 	// where a version that knows no rules does not find them.
 	Restricted bool      `json:"Guarded,omitempty"`
@@ -71,11 +73,14 @@ type Counts struct {
 	Time, Longest time.Duration
 	// Open is how many are under way.
 	Open int
+	// Responded is set if the replica has begun a response, and Hung if it is ejected and a trial request has hung.
+	Responded, Hung bool `json:",omitempty"`
 }
 
 // Plus returns the counts of c and other together, with the service and the task of c.
 func (c Counts) Plus(other Counts) Counts {
 	c.Requests, c.Errors, c.Open = c.Requests+other.Requests, c.Errors+other.Errors, c.Open+other.Open
 	c.Time, c.Longest = c.Time+other.Time, max(c.Longest, other.Longest)
+	c.Responded, c.Hung = c.Responded || other.Responded, c.Hung || other.Hung
 	return c
 }

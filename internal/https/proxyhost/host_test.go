@@ -389,15 +389,16 @@ func TestAProxyThatHangsIsReplaced(t *testing.T) {
 
 func TestRoutesOf(t *testing.T) {
 	routes := routesOf([]protocol.MeshService{{ServiceID: "none"}, {
-		ServiceID: "s", BySource: true, Domains: []cluster.Domain{{Name: "a.test"}, {Name: "b.test", Path: "/p", Port: 81}},
+		ServiceID: "s", BySource: true, ComparesVersions: true,
+		Domains: []cluster.Domain{{Name: "a.test"}, {Name: "b.test", Path: "/p", Port: 81}},
 		Backends: []protocol.Backend{
 			{TaskID: "1", NodeID: "dead", Addr: "10.0.0.1", ExposedPort: 80, Slot: "s.1"},
 			{TaskID: "2", NodeID: "n", Addr: "10.0.0.2", Draining: true},
 			{TaskID: "3", NodeID: "n", ExposedPort: 80},
 		},
 	}}, map[string]bool{"dead": true})
-	const want = "[{a.test  s true false [{1 10.0.0.1:80 s.1 false true}] false []} " +
-		"{b.test /p s true false [{1 10.0.0.1:81 s.1 false true} {2 10.0.0.2:81  true false}] false []}]"
+	const want = "[{a.test  s true false true [{1 10.0.0.1:80 s.1 false true}] false []} " +
+		"{b.test /p s true false true [{1 10.0.0.1:81 s.1 false true} {2 10.0.0.2:81  true false}] false []}]"
 	if got := fmt.Sprint(routes); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

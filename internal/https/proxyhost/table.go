@@ -106,7 +106,10 @@ func routesOf(services []protocol.MeshService, unreachable map[string]bool) (rou
 	for i := range services {
 		s := &services[i]
 		for at, d := range s.Domains {
-			r := proxy.Route{Name: d.Name, Path: d.Path, ServiceID: s.ServiceID, BySource: s.BySource, Handover: s.Handover}
+			r := proxy.Route{
+				Name: d.Name, Path: d.Path, ServiceID: s.ServiceID, BySource: s.BySource, Handover: s.Handover,
+				ComparesVersions: s.ComparesVersions,
+			}
 			for _, b := range s.Backends {
 				port := b.DomainPort(d)
 				if s.Guarded && at < len(b.GuardedPorts) {

@@ -28,6 +28,8 @@ type Counts struct {
 	Requests, Errors, Open uint32 `json:",omitempty"`
 	// Time is the sum of their times.
 	Time, Longest time.Duration `json:",omitempty"`
+	// Responded is set if the replica has begun a response, and Hung if it is ejected and a trial request has hung.
+	Responded, Hung bool `json:",omitempty"`
 }
 
 // Encode returns the report as a node sends it.
@@ -75,6 +77,8 @@ type traffic struct {
 	// unconfirmed has, by the node of their replica, the counts with errors that wait for a sign of life from that node.
 	// The errors that a dead node causes say nothing about the version that ran there.
 	unconfirmed map[string][]Counts
+	// hung has when a proxy last reported a task as hung, unless any proxy has had a response from it since.
+	hung map[string]time.Time
 }
 
 type heldReport struct {
@@ -110,11 +114,16 @@ func (h *History) AddRequests(snap *cluster.Snapshot, now time.Time, nodeID stri
 	}
 	if tr.latest == nil {
 		tr.latest, tr.tallies = map[string]heldReport{}, map[string]map[uint64][]Tally{}
-		tr.unconfirmed = map[string][]Counts{}
+		tr.unconfirmed, tr.hung = map[string][]Counts{}, map[string]time.Time{}
 	}
 	h.confirmErrors(snap, now, nodeID)
 	tr.latest[nodeID], tr.held = heldReport{r, now}, held
 	for _, c := range r.Counts {
+		if c.Hung && snap.Task(c.TaskID) != nil {
+			tr.hung[c.TaskID] = now
+		} else if c.Responded {
+			delete(tr.hung, c.TaskID)
+		}
 		switch t := snap.Task(c.TaskID); {
 		case t == nil || c.Requests == 0:
 		case c.Errors == 0 || t.NodeID == nodeID:
@@ -124,6 +133,9 @@ func (h *History) AddRequests(snap *cluster.Snapshot, now time.Time, nodeID stri
 		}
 	}
 }
+
+// Hung reports whether the reverse proxies' latest news of a task is that it hangs while other replicas respond.
+func (h *History) Hung(taskID string) bool { return !h.traffic.hung[taskID].IsZero() }
 
 // overdue returns the age from which a node's last report is too old.
 func overdue(period time.Duration) time.Duration { return 2*period + time.Second }
@@ -171,6 +183,7 @@ func (h *History) Tallies(serviceID string) map[uint64][]Tally {
 
 // advance forgets what is too old, and adds up the rest.
 func (tr *traffic) advance(snap *cluster.Snapshot, now time.Time, period time.Duration) {
+	maps.DeleteFunc(tr.hung, func(_ string, at time.Time) bool { return now.Sub(at) > Retention })
 	for id, versions := range tr.tallies {
 		maps.DeleteFunc(versions, func(_ uint64, l []Tally) bool { return now.Sub(l[len(l)-1].Time) > Retention })
 		if len(versions) == 0 || snap.Service(id) == nil {
