@@ -13,8 +13,8 @@ import (
 )
 
 // A peer is another node. It is suspect while the leader misses its heartbeats, and dead if its machine has also
-// stopped responding to pings. A Kept peer is down, but has replicas that can run nowhere else, so it gets traffic as
-// long as it responds to pings. This failure detection affects only where this node sends traffic.
+// stopped responding to pings. A Kept peer is down, but has replicas without a ready replacement, so it gets traffic
+// as long as it responds to pings. This failure detection affects only where this node sends traffic.
 
 const (
 	// While no peer is suspect, all peers are pinged every pingAllInterval. A machine that does not respond counts as

@@ -18,7 +18,7 @@ func stopCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name: "stop", Usage: "Stop the daemon on this machine", Category: cmdenv.GroupCluster,
 		Description: `Containers keep running, and so does the reverse proxy. After a few seconds
-the node is marked Down, and the cluster starts replacements for its tasks.
+the node is marked Down, and within a minute the cluster replaces its tasks.
 Replicas that are pinned to its volumes wait for it. A stack's other replicas
 with data in anonymous volumes or writable files wait up to 5 minutes.`,
 		UsageText: "miniswarm stop && miniswarm start",
