@@ -44,8 +44,8 @@ func (n *node) restarting() bool {
 
 func (n *node) paused() bool { return n.obj.Spec.Availability == swarm.NodeAvailabilityPause }
 
-// refusesNewTasks reports whether a node that is not lost can start no task: it is paused, or its engine is gone.
-func (n *node) refusesNewTasks() bool { return n.paused() || n.obj.EngineGone() }
+// refusesNewTasks reports whether a node can start no task: it is lost or paused, or its engine is gone.
+func (n *node) refusesNewTasks() bool { return n.lost() || n.paused() || n.obj.EngineGone() }
 
 // nodeIndex has the nodes by id, and by the number that is their slot in global services.
 type nodeIndex struct {

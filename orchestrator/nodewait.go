@@ -29,8 +29,10 @@ func mayWaitForNode(snap *cluster.Snapshot, t *cluster.Task) bool {
 	if s == nil || !isDown(n) || !t.Wanted() || !isStartingOrRunning(t) {
 		return false
 	}
-	hasReason := n.DaemonStopped() || neverRestarts(t)
-	return hasReason && belongsOn(snap, t, s, n)
+	if n.DaemonStopped() {
+		return !mustVacate(snap, t, n) // an update replaces it like any running task, and so can still fail safely
+	}
+	return neverRestarts(t) && belongsOn(snap, t, s, n)
 }
 
 // waitsForNode reports whether a task stays wanted although its node is down, and until when. The time is zero if the

@@ -116,7 +116,7 @@ func failoverOf(snap *cluster.Snapshot, t *cluster.Task) *failover {
 			continue
 		}
 		isNewer := o.Replaces == t.ID || tasktime.Compare(&o.Task, &t.Task) > 0
-		belongsToFailover := isNewer && restarted(o) && !o.CreatedAt.Before(n.DownSince)
+		followsLoss := isNewer && !o.CreatedAt.Before(n.DownSince)
 		switch {
 		case o.NodeID == n.ID && isStartingOrRunning(o):
 			// Both were lost during a start-first update, and only one may continue.
@@ -124,38 +124,41 @@ func failoverOf(snap *cluster.Snapshot, t *cluster.Task) *failover {
 			if o.Wanted() || continuesInstead {
 				return nil
 			}
-		case o.Wanted(), belongsToFailover:
-			f.replacements = append(f.replacements, o)
-			f.complete = f.complete || hasTakenOver(o)
-			f.reversible = f.reversible && !Done(o)
+		case followsLoss && o.NodeID != n.ID && isIrreversible(o):
+			f.complete, f.reversible = true, false
+		case o.Wanted(), followsLoss && restarted(o):
+			isReady := o.Running() && !outcome.Unreachable(o.Task)
+			f.replacements, f.complete = append(f.replacements, o), f.complete || isReady
 		}
 	}
 	return f
 }
 
-// hasTakenOver reports whether a replacement is ready, or has begun or done the work of a job or migration.
-func hasTakenOver(t *cluster.Task) bool {
-	if t.JobIteration != nil {
-		return isStartingOrRunning(t) || hasCompleted(t) || t.Status.State == swarm.TaskStateFailed
+// isIrreversible reports whether a replacement has begun a job, has done a migration, or may have newer data.
+func isIrreversible(t *cluster.Task) bool {
+	switch {
+	case t.NodeID == "" || t.Status.State == swarm.TaskStateRejected:
+		return false
+	case t.JobIteration != nil:
+		return !cluster.Before(t.Status.State, swarm.TaskStateStarting)
 	}
-	isReady := t.Running() && !outcome.Unreachable(t.Task)
-	return isReady || Done(t)
+	mayHaveData := volumeplace.HasVolumes(t) && !cluster.Before(t.Status.State, swarm.TaskStateRunning)
+	return mayHaveData || Done(t)
 }
 
 // belongsOn reports whether the task would stay on its node if the node were Ready.
 func belongsOn(snap *cluster.Snapshot, t *cluster.Task, s *cluster.Service, n *cluster.Node) bool {
-	if n.Spec.Availability == swarm.NodeAvailabilityDrain {
-		return false
-	}
-	if isSuperseded(t, s) || replicadata.Stale(t) {
+	if t.Spec.ContainerSpec == nil || mustVacate(snap, t, n) || isSuperseded(t, s) {
 		return false
 	}
 	rules, _ := scheduler.ParseConstraints(constraints(s)) // constraints that do not parse exclude no node
-	if slices.ContainsFunc(rules, func(c scheduler.Constraint) bool { return !c.Matches(n) }) {
-		return false
-	}
+	return !slices.ContainsFunc(rules, func(c scheduler.Constraint) bool { return !c.Matches(n) })
+}
+
+// mustVacate reports whether the task's node is drained, or its data there is no longer in use.
+func mustVacate(snap *cluster.Snapshot, t *cluster.Task, n *cluster.Node) bool {
 	barred, _ := volumeplace.Barred(snap, t, n.ID)
-	return t.Spec.ContainerSpec != nil && barred == ""
+	return n.Spec.Availability == swarm.NodeAvailabilityDrain || barred != "" || replicadata.Stale(t)
 }
 
 // isSuperseded reports whether an update, or the next run of a job, replaces the task.

@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -114,6 +115,28 @@ func TestAttachedOneOffWaitsAMinuteForItsNode(t *testing.T) {
 		s.runScript("run 1s\n\nnode down n1\n\nrun " + silence + "\n\nnode back n1\n\nrun 1s")
 		if got := s.state.Snapshot().Task("dump").Status.State; got != want {
 			t.Errorf("after %s the task is %s, want %s", silence, got, want)
+		}
+	}
+}
+
+func TestInterruptionsBesideOtherEvents(t *testing.T) {
+	const stopped = "node stop n1;run 5s;"
+	for _, tc := range []struct{ service, script, want string }{
+		{"replicas=2 order=start-first", stopped + "crash app:2;service w image=app:2", "[n1/app:1:2] paused"},
+		{"replicas=2", stopped + "miss app:2;service w image=app:2", "[n1/app:1:2] paused"},
+		{"volume=d", stopped + "service w image=app:2;run 20s", "[n1/app:2:1] completed"},
+		{"global", stopped + "service w image=app:2;run 20s", "[n1/app:2:1 n2/app:2:1] completed"},
+		{"restart=none", "service w replicas=2;run 1s;node down n1;run 1s;service w replicas=1", "[n2/app:1:1]"},
+		// The replacement is not ready at the moment, but it has newer data, or has begun the work.
+		{"volume=d " + cluster.LabelStayWithVolumes + "=false", "node down n1;run 1h;fail w.1", "[n2/app:1:1]"},
+		{"job=1/1", "node down n1;run 10s;node pause n1;node drain n2", "[]"},
+	} {
+		s := newSim(t)
+		script := "node add n1;service w " + tc.service + ";run 1s;node add n2;run 1s;" + tc.script +
+			";run 1s;node back n1;run 2m"
+		s.runScript(strings.ReplaceAll(script, ";", "\n\n"))
+		if got := s.status(); !strings.HasPrefix(got, "w "+tc.want) {
+			t.Errorf("%+v: got %s", tc, got)
 		}
 	}
 }

@@ -107,7 +107,7 @@ func spreadSlotOf(tx *draft, num int, tasks []*cluster.Task) spreadSlot {
 			continue
 		}
 		if !c.running {
-			c.running, c.node = t.Running(), t.NodeID
+			c.running, c.node = t.Running() && !tx.nodes[t.NodeID].lost(), t.NodeID
 		}
 	}
 	return c

@@ -200,7 +200,7 @@ func recordSlot(tx *draft, sl *slot) {
 		present = true // the task stays as it is until the service is deployed again
 		outdated = tx.outdated(sl.service, sl.tasks[0])
 	}
-	if n := sl.node; !n.lost() && n.refusesNewTasks() {
+	if n := sl.node; n != nil && n.refusesNewTasks() {
 		outdated = false // a new task could not start and would hold up the other nodes; this node follows later
 	}
 	s.known.Put(num, len(sl.tasks) > 0)
