@@ -109,7 +109,8 @@ func checkState(state swarm.LocalNodeState, failed error, m *membership) doctor.
 	case state == swarm.LocalNodeStatePending, m == nil:
 		return doctor.Bad(check, "Run 'miniswarm doctor' again in a moment.", "the daemon is still starting")
 	case m.lostLog.Load():
-		return doctor.Broken(check, hintLostLog, "%s from %s", logIsLost, m.raftDir())
+		problem, hint := m.logProblem()
+		return doctor.Broken(check, hint, "%s", problem)
 	}
 	return doctor.Good(check, "%s", state)
 }

@@ -56,8 +56,9 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 			return lm.leaveWarning(ctx)
 		}
 		if m.lostLog.Load() {
+			problem, _ := m.logProblem()
 			return apierror.Unavailable("%s, and leaving would erase the keys that decrypt it. "+
-				"For help, run 'miniswarm doctor'. To leave anyway, use `--force`.", logIsLost)
+				"For help, run 'miniswarm doctor'. To leave anyway, use `--force`.", problem)
 		}
 	}
 	if !force && n.failedAsManager() {

@@ -160,7 +160,11 @@ func (lm *localManager) Run(ctx context.Context) error {
 	})
 	err = parts.Wait()
 	stopStore()
-	if storeErr := <-storeDone; storeErr != nil && !errors.Is(storeErr, context.Canceled) &&
+	storeErr := <-storeDone
+	if errors.Is(storeErr, raftstore.ErrOutdatedLog) && ctx.Err() == nil {
+		return lm.membership.requestNewLog(storeErr)
+	}
+	if storeErr != nil && !errors.Is(storeErr, context.Canceled) &&
 		!errors.Is(storeErr, raftstore.ErrRemoved) && !errors.Is(err, storeErr) {
 		lm.membership.logger.Error("cluster data not closed cleanly", "err", storeErr,
 			"todo", "look for disk errors with 'dmesg'; this manager may start again: it then checks its data")

@@ -45,7 +45,7 @@ type membership struct {
 	roles   *role.Supervisor[*localManager]
 	// removed is set from the removal of this manager until its node has a session again.
 	removed atomic.Pointer[recoverySearch]
-	// lostLog is set from the start of a manager without its log until it joins the raft group or becomes a worker.
+	// lostLog is set while a manager's log is missing or outdated, until it joins the raft group or becomes a worker.
 	lostLog atomic.Bool
 
 	// locked says that the data keys cannot be read. The agent and the data plane run, and nothing else.

@@ -51,7 +51,8 @@ func (m machine) Role() identity.Role {
 
 func (m machine) RenewNow() { m.renewer.RenewNow() }
 
-// Join asks to become a member of the raft group. It fails if this machine cannot serve the cluster port.
+// Join asks to become a member of the raft group, and sets the log of an earlier member aside. It fails if this machine
+// cannot serve the cluster port.
 func (m machine) Join(ctx context.Context) (*protocol.JoinResponse, error) {
 	if err := hostaddr.ProbePort(m.state.ListenAddr, m.node.listenSetting()); err != nil {
 		return nil, err
@@ -59,6 +60,9 @@ func (m machine) Join(ctx context.Context) (*protocol.JoinResponse, error) {
 	response, err := m.node.joinRaft(ctx, m.otherManagers, m.joinRequest(true))
 	if err != nil {
 		return nil, fmt.Errorf("cannot join the other managers: %w", err)
+	}
+	if err := m.keepReplacedLog(response.RaftID); err != nil {
+		return nil, err
 	}
 	return response, nil
 }

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -28,6 +27,8 @@ type loop struct {
 	lastHeard map[uint64]uint64
 	// leaderHeard is when this member last heard from the leader that it follows.
 	leaderHeard time.Time
+	// stepping is the message from a peer that raft is handling, or nil.
+	stepping *raftpb.Message
 
 	writes int // appends with entries that the appender has not completed
 	// heldProposals wait for the disk, so that they share the next write.
@@ -80,7 +81,7 @@ func (l *loop) run(ctx context.Context) {
 		switch v := recover().(type) {
 		case nil:
 		case inconsistentLog:
-			l.s.fail(fmt.Errorf("%s: %w", l.s.cfg.Dir, v))
+			l.failInconsistent(v)
 		default:
 			panic(v)
 		}
@@ -144,7 +145,9 @@ func (l *loop) step(in inboxItems) {
 		if m.GetFrom() == l.role.leader {
 			l.leaderHeard = time.Now()
 		}
+		l.stepping = m
 		_ = l.node.Step(m) // an error means that raft has no use for the message
+		l.stepping = nil
 	}
 	for _, call := range in.calls {
 		call(l)

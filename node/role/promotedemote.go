@@ -3,6 +3,7 @@ package role
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -28,6 +29,10 @@ const (
 
 // errDemoted ends the manager's parts when the certificate says worker.
 var errDemoted = errors.New("this node is a worker now")
+
+// ErrReplace is wrapped by parts whose replica should give way to a new one, under a new raft id. If the group cannot
+// do that, it may need the old member for its quorum. [Supervisor.Run] then fails, and leaves the replica in place.
+var ErrReplace = errors.New("this manager needs a new copy of the cluster's data")
 
 // Parts run on a machine while it is a manager: the replica of the store and what uses it. The zero value means none.
 type Parts interface {
@@ -178,6 +183,10 @@ func (s *Supervisor[P]) Run(ctx context.Context) error {
 			s.cfg.Machine.Removed(parts)
 			s.cfg.Machine.RenewNow()
 			s.awaitChange(ctx, removedTimeout)
+		case errors.Is(err, ErrReplace):
+			if first, err = s.replace(ctx, err); err != nil && ctx.Err() == nil {
+				return err
+			}
 		default:
 			return err
 		}
@@ -185,7 +194,7 @@ func (s *Supervisor[P]) Run(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// closeUnused closes the parts that StartWith has set if they were never run. The zero value means none.
+// closeUnused closes parts that were opened, but never run. The zero value means none.
 func (s *Supervisor[P]) closeUnused(first P) {
 	var none P
 	if first == none {
@@ -227,6 +236,19 @@ func (s *Supervisor[P]) becomeManager(ctx context.Context) (none P, err error) {
 		return none, err
 	}
 	return s.cfg.Machine.Open(response)
+}
+
+// replace returns new parts for those that have ended with [ErrReplace], or none after a demotion.
+func (s *Supervisor[P]) replace(ctx context.Context, cause error) (none P, err error) {
+	s.awaitChange(ctx, promoteRetry) // a cause that persists must not keep the leader busy
+	if s.cfg.Machine.Role() != identity.Manager {
+		return none, nil
+	}
+	parts, err := s.becomeManager(ctx)
+	if err != nil {
+		return none, fmt.Errorf("%w; %w", cause, err)
+	}
+	return parts, nil
 }
 
 // runParts runs the parts until ctx ends, the role changes, or they fail.

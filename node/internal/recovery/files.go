@@ -173,6 +173,13 @@ func replace(stateDir, name string) error {
 	return errors.Join(statedir.SyncParent(from), statedir.SyncParent(to))
 }
 
+// KeepFormerLog moves the raft log out of the way as a recovery does, and returns its new path. The data keys are not
+// copied, because autolock would not protect the copy.
+func KeepFormerLog(stateDir string) (string, error) {
+	path := filepath.Join(stateDir, statedir.RaftDir)
+	return path + formerSuffix, keepAsFormer(path)
+}
+
 // keepAsFormer renames the replaced raft log, so that a person can still read it. The log that an earlier recovery
 // has replaced is set aside: it may be the only one with the newest data.
 func keepAsFormer(path string) error {
