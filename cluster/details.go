@@ -32,6 +32,7 @@ const (
 	CauseVolumeMoving  Cause = "volume-moving"  // it waits for a volume move, or for the last writes in a drain
 	CauseVolumeLost    Cause = "volume-lost"    // it waits because the node with its data was removed
 	CauseVolumeMissing Cause = "volume-missing" // it waits because its data has gone from the node
+	CausePullFailed    Cause = "pull-failed"    // its node could not pull the image, but another one might
 	CauseExited        Cause = "exited"         // the command of a one-off task has run, and its exit code is not 0
 	CauseInitFinished  Cause = "init-finished"  // it has done its work and stays stopped, see [LabelMaybeInit]
 )

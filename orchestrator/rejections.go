@@ -37,6 +37,11 @@ func rejectingNodes(tx *draft, t *cluster.Task) (nodes []string) {
 	return slices.Compact(nodes)
 }
 
+// nodesToAvoid returns the nodes that get the task only if they have its data, or if no other node fits.
+func nodesToAvoid(tx *draft, s *service, t *cluster.Task) []string {
+	return append(rejectingNodes(tx, t), nodesThatFailedToPull(tx, s, t.Slot)...)
+}
+
 // placeExcept books the best node for the task as if some nodes were paused. Constraints would do the same, but the
 // scheduler would check all nodes again for each task.
 func (pc *placer) placeExcept(t *cluster.Task, nodes []string) scheduler.Result {

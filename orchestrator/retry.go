@@ -77,7 +77,7 @@ func recordRetry(tx *draft, sl *slot) {
 	}
 	var created, ended, excused bool // by the current update
 	for _, t := range sl.tasks {
-		if sl.updating() && sl.createdByUpdate(t) {
+		if sl.updating() && sl.createdByUpdate(t) && !sl.wasRepeated(t) {
 			trial := taskToEvaluate(tx, sl, t)
 			created, ended, excused = true, ended || endedByItself(trial), excused || trial != t
 		}

@@ -40,7 +40,7 @@ func requiredNode(tx *draft, s *service, t *cluster.Task) string {
 // scheduleReplacements schedules the tasks of one spec version that are not interchangeable, because they have a
 // predecessor, a required node, a local volume, a placement group or nodes to avoid. It returns the other tasks.
 func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (others []*cluster.Task) {
-	avoids := func(t *cluster.Task) bool { return !s.mode.perNode() && len(rejectingNodes(pc.tx, t)) > 0 }
+	avoids := func(t *cluster.Task) bool { return !s.mode.perNode() && len(nodesToAvoid(pc.tx, s, t)) > 0 }
 	isBound := s.inGroup() || volumeplace.HasVolumes(tasks[0]) || len(nodesOfMembers(pc.tx, s)) > 0
 	hasPast := func(t *cluster.Task) bool {
 		return avoids(t) || holderFor(pc.tx, s, t) != nil || nodeOfBindMounts(pc.tx, s, t) != ""
@@ -181,7 +181,7 @@ func (pc *placer) bookNode(
 	if pl, lack = pc.check(t, preferred); lack == "" {
 		return pl, nil, ""
 	}
-	if nodes := rejectingNodes(pc.tx, t); len(nodes) > 0 {
+	if nodes := nodesToAvoid(pc.tx, s, t); len(nodes) > 0 {
 		if res := pc.placeExcept(constrained(t, v.Suit), nodes); len(res.Placements) > 0 {
 			return res.Placements[0], nil, "" // the decision would show those nodes as unavailable
 		}
@@ -233,7 +233,7 @@ func (pc *placer) scheduleOne(
 		reason += ", which has its volume " + v.Volume
 	case pl.NodeID == v.Prefer && holderFor(pc.tx, s, t) != nil:
 		reason += ", which has its anonymous volumes or writable files"
-	case pl.NodeID != preferred && len(rejectingNodes(pc.tx, t)) > 0:
+	case pl.NodeID != preferred && len(nodesToAvoid(pc.tx, s, t)) > 0:
 		reason += ", the best node that has not just rejected this replica"
 	case pl.NodeID != preferred && len(nodesOfMembers(pc.tx, s)) > 0:
 		reason += ", the best node with the fewest other members of its replicated store"

@@ -35,6 +35,8 @@ type sim struct {
 	finishing map[string]bool
 	// missing has the images that no node can pull.
 	missing map[string]bool
+	// cannotPull has the nodes that reach no registry.
+	cannotPull []string
 	// pulling has the services whose new tasks do not get past PREPARING.
 	pulling map[string]bool
 	// idle stops all agents.
@@ -187,6 +189,9 @@ func (s *sim) step(t *cluster.Task) (swarm.TaskStatus, bool) {
 	case swarm.TaskStatePreparing:
 		if s.missing[image] {
 			return to(swarm.TaskStateRejected, "preparing", "No such image: "+image)
+		}
+		if slices.Contains(s.cannotPull, t.NodeID) {
+			return to(swarm.TaskStateRejected, "preparing", "No such image: "+image+" (pull failed on this node: EOF)")
 		}
 		if s.pulling[t.ServiceID] {
 			return st, false

@@ -132,6 +132,7 @@ func (r *slotReconciler) reconcileSlot(s *service, num int, stored []*cluster.Ta
 		sl.node = r.tx.byNumber[num]
 	}
 	withdrawUnstarted(r.tx, &sl)
+	repeatFailedPull(r.tx, &sl)
 	switch {
 	case vacateNode(r.tx, &sl):
 	case s.mode.job():

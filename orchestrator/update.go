@@ -96,7 +96,7 @@ func recordUpdate(tx *draft, sl *slot) (busy bool) {
 		return false
 	}
 	for _, t := range sl.tasks {
-		if !s.createdByUpdate(t) {
+		if !s.createdByUpdate(t) || sl.wasRepeated(t) {
 			continue
 		}
 		s.touched.Put(sl.num, true)

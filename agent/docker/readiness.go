@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
+	"github.com/miniswarm/miniswarm/agent/docker/internal/imagepull"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
@@ -314,6 +315,9 @@ func CauseOf(err error) cluster.Cause {
 	}
 	if _, late := errors.AsType[readyTimeoutError](err); late {
 		return cluster.CauseReadyTimeout
+	}
+	if errors.Is(err, imagepull.ErrFailedHere) {
+		return cluster.CausePullFailed
 	}
 	return ""
 }

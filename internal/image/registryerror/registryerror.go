@@ -11,6 +11,11 @@ var (
 	denied = regexp.MustCompile(`(?m)(^|: )(denied|unauthorized|no basic auth credentials)(:|$)`)
 	// A response that is not JSON has no code.
 	rateLimited = regexp.MustCompile(`toomanyrequests|HTTP 429 |429 Too Many Requests`)
+	// With the containerd image store, a pull's error may have no code.
+	refusedPull = regexp.MustCompile(`: not found$|pull access denied|401 Unauthorized|403 Forbidden`)
+	outage      = regexp.MustCompile(`connection (refused|reset|timed out)|network is unreachable|no route to host|` +
+		`(i/o|handshake) timeout|(Timeout|deadline) exceeded|\bEOF\b|server misbehaving|Temporary failure|` +
+		` 5\d\d [A-Z]|unavailable: `)
 )
 
 // IsNotFound reports whether the registry has no such image.
@@ -21,3 +26,13 @@ func IsDenied(err error) bool { return err != nil && denied.MatchString(err.Erro
 
 // IsRateLimited reports whether the client has reached the registry's rate limit.
 func IsRateLimited(err error) bool { return err != nil && rateLimited.MatchString(err.Error()) }
+
+// IsFinal reports whether a pull has failed for its name or credentials, so that repeating it is no use.
+func IsFinal(err error) bool {
+	return IsNotFound(err) || IsDenied(err) || err != nil && refusedPull.MatchString(err.Error())
+}
+
+// IsTransient reports whether the registry is unreachable, failing or busy.
+func IsTransient(err error) bool {
+	return IsRateLimited(err) || err != nil && outage.MatchString(err.Error())
+}

@@ -27,3 +27,22 @@ func TestClassification(t *testing.T) {
 		}
 	}
 }
+
+func TestPullErrors(t *testing.T) {
+	for message, want := range map[string]string{
+		"manifest for web:2 not found: manifest unknown: manifest unknown":    "final",
+		`failed to resolve reference "r.test/web:2": r.test/web:2: not found`: "final",
+		"failed to authorize: failed to fetch oauth token: 401 Unauthorized":  "final",
+		"failed to authorize: failed to fetch oauth token: 502 Bad Gateway":   "transient",
+		"received unexpected HTTP status: 503 Service Unavailable":            "transient",
+		"dial tcp 192.0.2.1:443: connect: connection refused":                 "transient",
+		"net/http: TLS handshake timeout":                                     "transient",
+		"toomanyrequests: Rate exceeded":                                      "transient",
+		"dial tcp: lookup r.test: no such host":                               "",
+		"write /var/lib/docker/tmp/1: no space left on device":                "",
+	} {
+		if err := errors.New(message); IsFinal(err) != (want == "final") || IsTransient(err) != (want == "transient") {
+			t.Errorf("%q: final = %t, transient = %t", message, IsFinal(err), IsTransient(err))
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
@@ -50,10 +51,14 @@ func checkCondition(c compose.Condition, svc swarm.Service, current []swarm.Task
 	return met, ""
 }
 
-// awaitsRetry reports whether a task has ended before the running update began, which gives its replica a new task.
+// awaitsRetry reports whether the running update may give the replica of an ended task a new one: the task is older
+// than the update, or its node could not pull the image.
 func awaitsRetry(svc swarm.Service, t swarm.Task) bool {
-	return outcome.IsUpdating(svc) && svc.UpdateStatus.StartedAt != nil &&
-		(t.CreatedAt.Before(*svc.UpdateStatus.StartedAt) || tasktime.SetBackSince(t.Meta, svc.Meta))
+	if !outcome.IsUpdating(svc) || svc.UpdateStatus.StartedAt == nil {
+		return false
+	}
+	isOlder := t.CreatedAt.Before(*svc.UpdateStatus.StartedAt) || tasktime.SetBackSince(t.Meta, svc.Meta)
+	return isOlder || statuscode.CauseOf(asStored(t)) == cluster.CausePullFailed
 }
 
 // restarts reports whether another task will replace one that has ended, by its restart policy.

@@ -98,6 +98,8 @@ func startEnd(snap *cluster.Snapshot, t *cluster.Task, declared bool, now time.T
 		return now
 	case state == swarm.TaskStateComplete && !EndedEarly(t.Task):
 		return reported
+	case cause == cluster.CausePullFailed && t.StartAfter.IsZero(): // the next attempt continues this start
+		return reported
 	case !t.Wanted(), cluster.Terminal(state), failedCheck, isStuck:
 		return time.Time{}
 	case state == swarm.TaskStatePreparing:

@@ -33,6 +33,8 @@ func CauseOf(t *cluster.Task) cluster.Cause {
 		return cluster.CauseVolumeMoving
 	case ReadyTimeout.In(st.Err):
 		return cluster.CauseReadyTimeout
+	case PullFailed.In(st.Err):
+		return cluster.CausePullFailed
 	}
 	return ""
 }

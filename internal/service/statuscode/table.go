@@ -72,6 +72,7 @@ var (
 	OverMemoryLimit = code("out of memory (limit %s)", `out of memory \(limit`)
 	NoDomainPort    = code("the domain %s names no port, and the image exposes %s", `names no port, and the image exposes`)
 	ReadyTimeout    = code("not ready after %s: %s", `^not ready after `)
+	PullFailed      = code("pull failed on this node", `pull failed on this node`)
 	NodeOutOfMemory = code("out of memory on its node (the service has no limit)", `out of memory on`)
 )
 

@@ -24,7 +24,7 @@ var all = map[*Code][]any{
 	VolumeMoving: {"data"}, VolumeUndecided: {"why"}, VolumeLost: {"data", "vm1", "advice"},
 	VolumeExcluded: {"vm1", "data", "advice"}, VolumeMissing: {"data", "vm1", "advice"},
 	ErrorRateExceeded: {"all fail"}, ErrorRateFine: nil, ErrorRateShared: nil, ErrorRateUnjudged: nil,
-	ErrorRateAlone: nil, NotHealthyYet: {"why"}, HealthOverdue: {"why"},
+	ErrorRateAlone: nil, NotHealthyYet: {"why"}, HealthOverdue: {"why"}, PullFailed: nil,
 }
 
 func TestTextsHaveTheirCodes(t *testing.T) {

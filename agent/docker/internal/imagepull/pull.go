@@ -161,10 +161,13 @@ func (im *Images) get(ctx context.Context, ref, auth string, offline, isRestart 
 		return nil, nil
 	}
 	var pullErr error
-	if missing == nil && !isRestart {
-		pullErr = im.fetch(ctx, pullKey{ref, auth}, responseTimeout)
-	} else {
+	switch {
+	case isRestart: // a replica is down, and retries would keep it from a node that has the image
 		pullErr = im.Fetch(ctx, ref, auth, missing == nil)
+	case missing == nil:
+		pullErr = im.fetch(ctx, pullKey{ref, auth}, responseTimeout)
+	default:
+		pullErr = im.fetchWithRetries(ctx, pullKey{ref, auth})
 	}
 	switch {
 	case pullErr == nil:
@@ -173,6 +176,8 @@ func (im *Images) get(ctx context.Context, ref, auth string, offline, isRestart 
 		return nil, pullErr
 	case missing == nil:
 		return pullErr, nil
+	case !failsEverywhere(pullErr):
+		pullErr = fmt.Errorf("%w: %w", ErrFailedHere, pullErr)
 	}
 	//lint:ignore ST1005 the engine's words, which clients match on
 	return nil, fmt.Errorf("No such image: %s (%w)", ref, pullErr)
