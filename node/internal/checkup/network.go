@@ -18,7 +18,6 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress"
-	"github.com/miniswarm/miniswarm/ingress/ping"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
@@ -96,7 +95,7 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 			plural.Count(stats.Networks, "network"))
 	}
 	return slices.Concat([]doctor.Finding{f}, engineRules(ctx, mesh), hostAddresses(stats.HostPorts, ownAddresses()),
-		peers(ctx, stats), unknownSenders(mesh.Strangers()), wireGuard(stats.Tunnel, time.Now()),
+		peers(ctx, mesh, stats), unknownSenders(mesh.Strangers()), wireGuard(stats.Tunnel, time.Now()),
 		narrowPaths(mesh.NarrowPaths(ctx)))
 }
 
@@ -115,7 +114,7 @@ func engineRules(ctx context.Context, mesh *ingress.Mesh) []doctor.Finding {
 }
 
 // unknownSenders reports the senders whose overlay packets were dropped because no known node has their address. Call
-// it after peers, whose pings cause such packets.
+// it after peers, whose requests cause such packets.
 func unknownSenders(senders []netip.Addr, err error) []doctor.Finding {
 	switch {
 	case err != nil:
@@ -146,16 +145,14 @@ func dataPlaneHint(err error) string {
 // checkPeers names the check whose findings name other nodes.
 const checkPeers = "peers"
 
-// peers pings the other nodes on the ingress network, which carries the traffic between nodes.
-func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
+// peers tests the tunnels to the other nodes. Overlay networks need them even where published ports take a direct
+// route. Such a route needs no test here, because it is used only while its own probes succeed.
+func peers(ctx context.Context, mesh *ingress.Mesh, stats ingress.Stats) []doctor.Finding {
 	if len(stats.Gateways) == 0 {
 		return nil
 	}
-	var addrs []netip.Addr
-	for _, a := range stats.Gateways {
-		addrs = append(addrs, a)
-	}
-	responded, err := pingWithRetries(ctx, addrs)
+	addrs := slices.Collect(maps.Values(stats.Gateways))
+	responded, err := mesh.RespondingInTunnel(ctx, addrs)
 	if err != nil {
 		return []doctor.Finding{doctor.Bad(checkPeers,
 			"If permission was denied, run the daemon as root. Otherwise run 'miniswarm doctor' again.",
@@ -171,9 +168,9 @@ func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
 		slices.Sort(silent)
 		return []doctor.Finding{doctor.Bad(checkPeers,
 			"1. Start the listed machines, or run 'miniswarm start' on them. 2. Open the data path port between all "+
-				"nodes (4789/udp unless init set another one). 3. Disable source NAT for these packets: "+
-				"nodes accept them only from each other's addresses.",
-			"no response on the ingress network from %s: %s", plural.Count(len(silent), "node"),
+				"nodes, also in your provider's firewall (by default 4789/udp, and 4790/udp for WireGuard). "+
+				"3. Disable source NAT for these packets: nodes accept them only from each other's addresses.",
+			"no response through the overlay network tunnel from %s: %s", plural.Count(len(silent), "node"),
 			strings.Join(silent, ", "))}
 	}
 	direct, tunneled := stats.Peers[ingress.WayPlain], stats.Peers[ingress.WayWireGuard]
@@ -182,21 +179,6 @@ func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
 		vxlan = stats.Peers[ingress.WayVXLAN]
 	}
 	return []doctor.Finding{doctor.Good(checkPeers, "%s", allRespond(len(addrs), direct, vxlan, tunneled))}
-}
-
-// pingWithRetries returns the addresses that respond. An overloaded machine may miss an attempt, which lasts 0.3 s.
-func pingWithRetries(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]bool, error) {
-	const attempts = 6
-	responded, silent := map[netip.Addr]bool{}, slices.Clone(addrs)
-	for i := 0; i < attempts && len(silent) > 0; i++ {
-		more, err := ping.Answering(ctx, silent)
-		if err != nil {
-			return nil, err
-		}
-		maps.Copy(responded, more)
-		silent = slices.DeleteFunc(silent, func(a netip.Addr) bool { return responded[a] })
-	}
-	return responded, nil
 }
 
 // allRespond returns the message that all other nodes are reachable, with counts for direct, VXLAN and WireGuard paths.
