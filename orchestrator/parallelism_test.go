@@ -41,6 +41,9 @@ func TestUpdatesKeepReplicasUp(t *testing.T) {
 			do("crash crashes:2")
 			do("freeze hangs:1")
 			do("miss missing:1")
+			if seed%4 < 2 {
+				c.whyMissing = " (pull failed on this node)"
+			}
 			c.run(time.Second)
 			// Plans are committed in parts. A global slot that this leaves empty looks like that of a node that
 			// returns.

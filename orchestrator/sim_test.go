@@ -35,6 +35,8 @@ type sim struct {
 	finishing map[string]bool
 	// missing has the images that no node can pull.
 	missing map[string]bool
+	// whyMissing ends the error for a missing image.
+	whyMissing string
 	// cannotPull has the nodes that reach no registry.
 	cannotPull []string
 	// pulling has the services whose new tasks do not get past PREPARING.
@@ -188,7 +190,7 @@ func (s *sim) step(t *cluster.Task) (swarm.TaskStatus, bool) {
 		return to(swarm.TaskStatePreparing, "preparing", "")
 	case swarm.TaskStatePreparing:
 		if s.missing[image] {
-			return to(swarm.TaskStateRejected, "preparing", "No such image: "+image)
+			return to(swarm.TaskStateRejected, "preparing", "No such image: "+image+s.whyMissing)
 		}
 		if slices.Contains(s.cannotPull, t.NodeID) {
 			return to(swarm.TaskStateRejected, "preparing", "No such image: "+image+" (pull failed on this node: EOF)")
