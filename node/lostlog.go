@@ -13,7 +13,7 @@ import (
 )
 
 // This file handles a manager that still has its certificate, but has lost its Raft log, or the end of it, as after the
-// restore of a disk snapshot. It no longer knows how it has voted, so it must join the Raft group again as a new member.
+// restore of a disk snapshot. It no longer knows how it has voted, so it must rejoin the Raft group as a new member.
 
 const (
 	// logIsLost describes a manager that has started without its raft directory, and hintLostLog says what to do.
