@@ -17,7 +17,7 @@
 //	certificates/     root certificate, certificate and key: see package identity
 //	raft/             a manager's encrypted log and snapshots: see package raftstore
 //	raft.key          the data keys, which encrypt the above and the certificate's key: see package datakeys
-//	raft.former/      the log that the latest recovery has replaced
+//	raft.former/      the log that the latest recovery or rejoining has replaced
 //	manager.former/   the files of a manager that has followed a recovery by itself
 //	recovery/         files of an interrupted recovery, which the next start completes: see package recovery
 //	agent/            the tasks of this machine: see package agent

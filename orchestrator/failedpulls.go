@@ -31,6 +31,9 @@ func repeatFailedPull(tx *draft, sl *slot) {
 		return
 	}
 	old := sl.tasks[i]
+	if mayWriteToHost(old) {
+		return // it may not be pinned, and another node would have other data at that path
+	}
 	if sl.wasRepeated(old) || len(nodesThatFailedToPull(tx, sl.service, sl.num)) >= maxPullAttempts {
 		return
 	}

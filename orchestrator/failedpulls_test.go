@@ -4,7 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 func TestUpdateRepeatsFailedPulls(t *testing.T) {
@@ -70,5 +73,19 @@ func TestFailedPullLeavesNoDataBehind(t *testing.T) {
 	s.runScript("service db image=app:2\n\nrun 5m")
 	if s.runsOn("db") != "n2" || !paused(s.state.Snapshot().Service("db")) {
 		t.Errorf("the update should pause, and the replica stay on n2:\n%s", s.table("db"))
+	}
+}
+
+func TestFailedPullKeepsAReplicaWithItsBindMount(t *testing.T) {
+	s := newSim(t)
+	s.runScript("node add n1\n\nservice db")
+	s.setService("db", func(c *cluster.Service) {
+		c.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv", Target: "/d"}}
+	})
+	s.runScript("run 1m\n\nnode add n2")
+	s.cannotPull = []string{"n1"}
+	s.runScript("service db image=app:2\n\nrun 5m")
+	if s.runsOn("db") != "n1" || !paused(s.state.Snapshot().Service("db")) {
+		t.Errorf("the update should pause, and the replica stay on n1:\n%s", s.table("db"))
 	}
 }

@@ -99,7 +99,12 @@ func (ix *nodeIndex) sortSlots(s *service, nums []int) {
 
 // mayBeRunning reports whether the task may still have a container that its replacement must wait for.
 func (ix *nodeIndex) mayBeRunning(t *cluster.Task) bool {
-	return t.Live() && !ix.nodes[t.NodeID].lost()
+	n := ix.nodes[t.NodeID]
+	if !t.Live() || n == nil || n.obj == nil {
+		return false
+	}
+	runsWithoutDaemon := t.Wanted() && n.obj.DaemonStopped()
+	return !n.lost() || runsWithoutDaemon
 }
 
 // isStoppingOn reports whether t was told to stop, but may still have a container on n. t may be nil.

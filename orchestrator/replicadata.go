@@ -152,9 +152,8 @@ func (tx *draft) setReplicaVolumes(t, next *cluster.Task) *cluster.Task {
 	return t
 }
 
-// nodeOfBindMounts returns the node on which the task before t may have written to a bind mount, "" if there is none.
-// That matters for replicas that no placement group pins.
-func nodeOfBindMounts(tx *draft, s *service, t *cluster.Task) string {
+// mayWriteToHost reports whether a task has a writable bind mount.
+func mayWriteToHost(t *cluster.Task) bool {
 	isWritable := func(m mount.Mount) bool {
 		if m.Type != mount.TypeBind || m.ReadOnly {
 			return false
@@ -162,7 +161,13 @@ func nodeOfBindMounts(tx *draft, s *service, t *cluster.Task) string {
 		return !cluster.IsProjectMount(m) && !cluster.MountsDockerSocket(m)
 	}
 	c := t.Spec.ContainerSpec
-	if s.mode != replicated || c == nil || !slices.ContainsFunc(c.Mounts, isWritable) {
+	return c != nil && slices.ContainsFunc(c.Mounts, isWritable)
+}
+
+// nodeOfBindMounts returns the node on which the task before t may have written to a bind mount, "" if there is none.
+// That matters for replicas that no placement group pins.
+func nodeOfBindMounts(tx *draft, s *service, t *cluster.Task) string {
+	if s.mode != replicated || !mayWriteToHost(t) {
 		return ""
 	}
 	old := tx.snap.Task(t.Replaces)

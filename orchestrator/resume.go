@@ -142,7 +142,8 @@ func isIrreversible(t *cluster.Task) bool {
 	case t.JobIteration != nil:
 		return !cluster.Before(t.Status.State, swarm.TaskStateStarting)
 	}
-	mayHaveData := volumeplace.HasVolumes(t) && !cluster.Before(t.Status.State, swarm.TaskStateRunning)
+	hasStorage := volumeplace.HasVolumes(t) || mayWriteToHost(t)
+	mayHaveData := hasStorage && !cluster.Before(t.Status.State, swarm.TaskStateRunning)
 	return mayHaveData || Done(t)
 }
 

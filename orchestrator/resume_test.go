@@ -140,3 +140,16 @@ func TestInterruptionsBesideOtherEvents(t *testing.T) {
 		}
 	}
 }
+
+func TestUpdateOfAPinnedReplicaWaitsForTheDaemon(t *testing.T) {
+	s := newSim(t)
+	s.runScript("node add n1\n\nservice db volume=d\n\nrun 1m\n\nnode stop n1\n\nservice db image=app:2")
+	s.check = func() {
+		if updateState(s.state.Snapshot().Service("db")) == swarm.UpdateStateCompleted {
+			t.Fatalf("the update is complete:\n%s", s.table())
+		}
+	}
+	if s.run(time.Minute); s.state.Snapshot().Len(cluster.KindTask) != 2 {
+		t.Errorf("want the old task and one replacement:\n%s", s.table())
+	}
+}
