@@ -203,6 +203,7 @@ bench: ## Run the benchmarks of docs/explanation/benchmarks.md and of the packag
 	bin/benchmarks restart
 	bin/benchmarks churn
 	bin/benchmarks cluster
+	bin/benchmarks freeze
 	bin/benchmarks deploy
 	$(ON_ENGINE) bin/benchmarks replace
 	$(ON_ENGINE) bin/benchmarks anonymous

@@ -32,7 +32,10 @@ func anonymousFlags(f *flag.FlagSet) func(context.Context, *table) error {
 			return err
 		}
 		defer func() { err = errors.Join(err, b.ours.tearDown()) }()
-		if err := errors.Join(b.buildImage(ctx), b.ours.waitReady(ctx)); err != nil {
+		if b.image, err = b.ours.buildWitness(ctx, b.built); err != nil {
+			return err
+		}
+		if err := b.ours.waitReady(ctx); err != nil {
 			return err
 		}
 		if err := b.deployVolumes(ctx, *files); err != nil {

@@ -7,6 +7,7 @@
 //	go run ./test/benchmarks scale                4 -> 12 among 10,000 nodes and 100,000 tasks
 //	go run ./test/benchmarks writes               committed updates a second, beside etcd
 //	go run ./test/benchmarks cluster              real hosts: scaling, failures, lost requests, beside Docker Swarm (root)
+//	go run ./test/benchmarks freeze               downtime when a worker freezes or fails, beside Docker Swarm (root)
 //	go run ./test/benchmarks deploy               stacks and images, beside Docker Swarm and a registry (root)
 //	go run ./test/benchmarks replace              a client's wait for an only replica, beside Docker Compose (root)
 //	go run ./test/benchmarks anonymous            a restart with many files in an anonymous and a named volume (root)

@@ -29,6 +29,7 @@ var measurements = []measurement{
 	{"scale", scaleFlags},
 	{"writes", writesFlags},
 	{"cluster", clusterFlags},
+	{"freeze", freezeFlags},
 	{"deploy", deployFlags},
 	{"replace", replaceFlags},
 	{"anonymous", anonymousFlags},

@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -59,26 +58,14 @@ func replaceFlags(f *flag.FlagSet) func(context.Context, *table) error {
 			return err
 		}
 		defer func() { err = errors.Join(err, b.ours.tearDown()) }()
-		if err := errors.Join(b.buildImage(ctx), b.ours.waitReady(ctx)); err != nil {
+		if b.image, err = b.ours.buildWitness(ctx, b.built); err != nil {
+			return err
+		}
+		if err := b.ours.waitReady(ctx); err != nil {
 			return err
 		}
 		return b.compare(ctx, out, delays, *rounds)
 	}
-}
-
-func (b *replaceBenchmark) buildImage(ctx context.Context) error {
-	file, err := b.built.write("witness/Dockerfile", []byte("FROM scratch\nCOPY witness /\nENTRYPOINT [\"/witness\"]\n"))
-	if err != nil {
-		return err
-	}
-	dir := filepath.Dir(file)
-	if err := compile(ctx, "./test/e2e/testdata/witness", filepath.Join(dir, "witness")); err != nil {
-		return err
-	}
-	if b.image, err = b.ours.BuildImage(ctx, "vm1", dir, "witness:1"); err != nil {
-		return err
-	}
-	return b.ours.Preload(ctx, b.image)
 }
 
 func (b *replaceBenchmark) compare(ctx context.Context, out *table, delays []time.Duration, rounds int) error {

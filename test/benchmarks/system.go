@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -69,10 +70,14 @@ func compile(ctx context.Context, pkg, out string) error {
 
 func (b built) remove() error { return os.RemoveAll(b.dir) }
 
+var labsMade atomic.Int64
+
+func newLabName() string { return fmt.Sprintf("bench%d-%d", os.Getpid(), labsMade.Add(1)) }
+
 // newMiniswarm brings up hosts and a miniswarm cluster on them, managers first.
 func newMiniswarm(ctx context.Context, b built, hosts, managers int) (*system, error) {
 	s := &system{name: "miniswarm", socket: func(h lab.Host) string { return h.DaemonSocket }}
-	err := s.up(ctx, b, lab.Options{Name: fmt.Sprint("bench", os.Getpid()), Nodes: hosts, Managers: managers,
+	err := s.up(ctx, b, lab.Options{Name: newLabName(), Nodes: hosts, Managers: managers,
 		MiniswarmBinary: b.miniswarm, Cluster: true})
 	if err != nil {
 		return nil, err
@@ -84,7 +89,7 @@ func newMiniswarm(ctx context.Context, b built, hosts, managers int) (*system, e
 // newSwarm brings up hosts with engines only and makes them a Docker Swarm.
 func newSwarm(ctx context.Context, b built, hosts, managers int) (*system, error) {
 	s := &system{name: "Docker Swarm", socket: func(h lab.Host) string { return h.EngineSocket }}
-	if err := s.up(ctx, b, lab.Options{Name: fmt.Sprint("benchswarm", os.Getpid()), Nodes: hosts,
+	if err := s.up(ctx, b, lab.Options{Name: newLabName(), Nodes: hosts,
 		NoDaemon: true}); err != nil {
 		return nil, err
 	}
@@ -122,6 +127,22 @@ func (s *system) up(ctx context.Context, b built, opts lab.Options) (err error) 
 		}
 	}
 	return s.Preload(ctx, s.image)
+}
+
+// buildWitness gives all hosts an image of the end-to-end tests' server.
+func (s *system) buildWitness(ctx context.Context, b built) (image string, _ error) {
+	file, err := b.write("witness/Dockerfile", []byte("FROM scratch\nCOPY witness /\nENTRYPOINT [\"/witness\"]\n"))
+	if err != nil {
+		return "", err
+	}
+	dir := filepath.Dir(file)
+	if err := compile(ctx, "./test/e2e/testdata/witness", filepath.Join(dir, "witness")); err != nil {
+		return "", err
+	}
+	if image, err = s.BuildImage(ctx, "vm1", dir, "witness:1"); err != nil {
+		return "", err
+	}
+	return image, s.Preload(ctx, image)
 }
 
 func (s *system) formSwarm(ctx context.Context, managers int) error {
