@@ -19,14 +19,20 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
-// The gate's sample.
-const gateSeed, gateEvents = 46437, 8
+// gateScript is the gate's sample. The gate has no other test of most of these events.
+const gateScript = `grow
+release all on=vm2
+upgrade & move named vm3 on=vm3 after=2.5s
+drain vm3 keep-volumes on=vm2
+freeze vm2 for=6s
+recover on=vm2 ctrl-c=6.1s
+power-cut vm3 for=1.7s & docker-restart file after=7.4s & docker-restart prime after=100ms`
 
 // make chaos sets these.
 var (
-	chaosSeed   = flag.Uint64("chaos.seed", gateSeed, "the first seed of TestChaos")
+	chaosSeed   = flag.Uint64("chaos.seed", 1, "the first seed of TestChaos")
 	chaosSeeds  = flag.Uint64("chaos.seeds", 1, "the number of consecutive seeds")
-	chaosEvents = flag.Int("chaos.events", gateEvents, "the least number of events for each seed")
+	chaosEvents = flag.Int("chaos.events", 0, "the least number of events for each seed; 0 plays the gate's sample")
 	chaosReplay = flag.String("chaos.script", "", "a file with the events to play instead")
 	chaosOut    = flag.String("chaos.out", "", "a directory for each run's script and logs; by default, the test logs")
 )
@@ -41,6 +47,7 @@ const (
 	checkRequests chaosCheck = "check 4 (no failed request)"
 	checkRecovers chaosCheck = "check 5 (recovery)"
 	checkRemoves  chaosCheck = "check 6 (no leftovers)"
+	checkKeeps    chaosCheck = "check 7 (no needless stop)"
 )
 
 const (
@@ -48,7 +55,7 @@ const (
 	chaosVisitInterval = 100 * time.Millisecond
 )
 
-// TestChaos plays random events on three managers while clients use a Compose project, and checks the promises after
+// TestChaos plays random events on three nodes while clients use a Compose project, and checks the promises after
 // each step. A seed fixes the events and their delays, but not how the hosts' processes interleave.
 //
 // No new seeds: make chaos and make soak pass them in a flag.
@@ -67,13 +74,17 @@ func TestChaos(t *testing.T) {
 			c.play()
 		})
 	}
-	if *chaosReplay == "" {
+	if *chaosReplay == "" && *chaosEvents > 0 {
 		for i := range *chaosSeeds {
 			run(fmt.Sprint("seed-", *chaosSeed+i), generateChaosScript(*chaosSeed+i, *chaosEvents))
 		}
 		return
 	}
-	script, err := parseChaosScript(readFile(t, *chaosReplay))
+	text := gateScript
+	if *chaosReplay != "" {
+		text = readFile(t, *chaosReplay)
+	}
+	script, err := parseChaosScript(text)
 	if err != nil {
 		t.Fatalf("%s: %v", *chaosReplay, err)
 	}
@@ -96,6 +107,7 @@ type chaos struct {
 
 	access    *appAccess
 	monitor   *processMonitor
+	site      *siteMonitor
 	records   map[string]*recordWriter // by ledger
 	hostLocks map[string]*sync.Mutex
 	numbers   atomic.Int64
@@ -150,7 +162,11 @@ func newChaos(t *testing.T, binary string, script chaosScript) *chaos {
 	if script.events().has("upgrade") {
 		binary = releasedBinary(t, latestRelease)
 	}
+	c.site = startSiteMonitor(t, c.monitor.dir, c.logf)
 	c.testCluster = startChaosHosts(t, binary)
+	if script.events().has("workers") {
+		c.managers, c.workers = chaosHosts[:1], chaosHosts[1:]
+	}
 	for _, h := range c.hosts {
 		c.hostLocks[h.Name] = new(sync.Mutex)
 		c.access.nodes = append(c.access.nodes, h.Addr)
@@ -170,7 +186,7 @@ func (c *chaos) play() {
 	for _, step := range c.script {
 		c.played = append(c.played, step)
 		c.logf("step %d: %s", len(c.played), step)
-		if step.has("grow") {
+		if step.has("workers", "grow") {
 			continue // deployFirst has played it
 		}
 		if c.playStep(ctx, step); step.has("upgrade") && len(c.violations) == 0 {
@@ -187,7 +203,7 @@ func (c *chaos) play() {
 func (c *chaos) deployFirst(ctx context.Context) {
 	t := c.t
 	if c.initFirstManager(t); c.server == "" {
-		c.joinOtherManagers(t)
+		c.joinOthers()
 	}
 	dockerfile := writeFile(t, "Dockerfile", "FROM "+c.witness+":1\nVOLUME /data\n")
 	_, buildErr := c.BuildImage(ctx, "vm1", filepath.Dir(dockerfile), "declared:1")
@@ -198,7 +214,7 @@ func (c *chaos) deployFirst(ctx context.Context) {
 		t.Fatalf("the first deployment has not reported a release: %v", err)
 	}
 	if c.server != "" {
-		c.joinOtherManagers(t)
+		c.joinOthers()
 	}
 	c.access.roots = x509.NewCertPool()
 	c.access.roots.AppendCertsFromPEM([]byte(c.miniswarm(t, "vm1", "domain", "ca")))
@@ -213,6 +229,7 @@ func (c *chaos) deployFirst(ctx context.Context) {
 func (c *chaos) playStep(ctx context.Context, step chaosStep) {
 	c.step = &stepState{events: step, unsaved: map[string]period{}}
 	c.monitor.beginStep()
+	c.site.beginStep(step)
 	checkVisits := c.startVisits()
 	var events sync.WaitGroup
 	for _, e := range step {
@@ -236,6 +253,7 @@ func (c *chaos) playStep(ctx context.Context, step chaosStep) {
 		}
 	}
 	c.checkWriters()
+	c.checkStops()
 	checkVisits()
 	if err := c.checkUndamaged(); err != nil {
 		c.t.Error(err)

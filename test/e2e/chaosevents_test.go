@@ -34,6 +34,8 @@ func init() {
 			params: params{chaosHosts, {"move-volumes", "keep-volumes"}}},
 		"move": {play: (*chaos).move, weight: 6, command: true,
 			params: params{ledgerNames(), chaosHosts}},
+		// In a script that begins with this event, vm1 is the only manager.
+		"workers": {alone: true},
 		// A script that begins with this event deploys on a single server, and only then adds the others.
 		"grow":    {alone: true},
 		"upgrade": {play: (*chaos).rollingUpgrade},
@@ -46,6 +48,8 @@ func init() {
 
 		"reboot":         {play: (*chaos).reboot, weight: 3, fault: true, lasts: true, params: hostOrAll},
 		"power-cut":      {play: (*chaos).powerCut, weight: 5, fault: true, lasts: true, params: hostOrAll},
+		"freeze":         {play: (*chaos).freeze, weight: 8, fault: true, lasts: true, params: host},
+		"cut":            {play: (*chaos).cut, weight: 7, fault: true, lasts: true, params: host},
 		"partition":      {play: (*chaos).partition, weight: 4, fault: true, lasts: true, params: host},
 		"restart-daemon": {play: (*chaos).restartDaemon, weight: 2, params: host},
 		"kill-daemon":    {play: (*chaos).killDaemon, weight: 2, fault: true, lasts: true, params: host},

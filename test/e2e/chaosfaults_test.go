@@ -52,24 +52,49 @@ func (c *chaos) killEngine(ctx context.Context, e chaosEvent) error {
 	return c.outage(ctx, e, c.KillEngine)
 }
 
+// interrupt suspends the event's host for its duration. It follows the host's outages, as those follow each other.
+func (c *chaos) interrupt(ctx context.Context, e chaosEvent, begin, end hostAction) error {
+	host := e.args[0]
+	c.hostLocks[host].Lock()
+	defer c.hostLocks[host].Unlock()
+	if err := begin(ctx, host); err != nil {
+		return errors.Join(err, end(ctx, host))
+	}
+	c.logf("%s of %s is in effect", e.name, host)
+	retry.Sleep(ctx, e.lasts)
+	return end(ctx, host)
+}
+
+func (c *chaos) freeze(ctx context.Context, e chaosEvent) error {
+	return c.interrupt(ctx, e, c.Pause, c.Resume)
+}
+
+// cut takes a host off the network, so that clients and the registry do not reach it either.
+func (c *chaos) cut(ctx context.Context, e chaosEvent) error {
+	return c.interrupt(ctx, e, c.Cut, func(ctx context.Context, host string) error {
+		return errors.Join(c.Heal(ctx, host), c.addPartitions(ctx, host, 0)) // Heal also ends partitions
+	})
+}
+
 // partition separates a host from the others. Clients still reach both sides.
 func (c *chaos) partition(ctx context.Context, e chaosEvent) error {
-	host := e.args[0]
-	count := func(partitions int) (err error) {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.partitions[host] += partitions
-		for _, other := range c.others(host) {
-			percent := 100 * min(1, c.partitions[host]+c.partitions[other])
-			err = errors.Join(err, c.Lose(ctx, host, other, percent), c.Lose(ctx, other, host, percent))
-		}
-		return err
-	}
-	if err := count(+1); err != nil {
+	if err := c.addPartitions(ctx, e.args[0], +1); err != nil {
 		return err
 	}
 	retry.Sleep(ctx, e.lasts)
-	return count(-1)
+	return c.addPartitions(ctx, e.args[0], -1)
+}
+
+// addPartitions changes the number of partitions that separate a host, and sets its packet loss accordingly.
+func (c *chaos) addPartitions(ctx context.Context, host string, n int) (err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.partitions[host] += n
+	for _, other := range c.others(host) {
+		percent := 100 * min(1, c.partitions[host]+c.partitions[other])
+		err = errors.Join(err, c.Lose(ctx, host, other, percent), c.Lose(ctx, other, host, percent))
+	}
+	return err
 }
 
 func (c *chaos) dockerRestart(ctx context.Context, e chaosEvent) error {

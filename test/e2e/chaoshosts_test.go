@@ -6,6 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/miniswarm/miniswarm/lab"
@@ -41,6 +43,27 @@ func startChaosHosts(t *testing.T, binary string) *testCluster {
 		return c.installBinary(ctx, host, binary)
 	})
 	return c
+}
+
+// others returns all hosts but one, whatever their roles.
+func (c *chaos) others(host string) []string {
+	return slices.DeleteFunc(slices.Clone(chaosHosts), func(other string) bool { return other == host })
+}
+
+// joiningRole is the role of all nodes but the first.
+func (c *chaos) joiningRole() string {
+	if len(c.workers) > 0 {
+		return "worker"
+	}
+	return "manager"
+}
+
+func (c *chaos) joinOthers() {
+	token := strings.TrimSpace(c.miniswarm(c.t, "vm1", "token", "--quiet", c.joiningRole()))
+	for _, host := range c.others("vm1") {
+		c.miniswarm(c.t, host, "join", "--token", token, c.addr("vm1", 2377))
+	}
+	c.waitAllReady(c.t)
 }
 
 // installBinary restarts the daemon of a host that has the chaosLauncher with another binary.

@@ -69,9 +69,13 @@ services:
     volumes: ["<<.Monitor>>:/monitor:ro"]
   site:
     build: site-<<.Site>>
-    <<if eq .Mistake "crash">>command: exit 3<<end>>
-    <<if eq .Mistake "errors">>environment: {BROKEN: "500"}<<end>>
-    <<if not .OnServer>>volumes: ["./site-<<.Site>>/version:/site.conf:ro"]<<end>>
+    command: <<if eq .Mistake "crash">>exit 3<<else>>site<<end>>
+    environment:
+      IDENTITY: "{{.Task.Slot}} {{.Node.Hostname}} {{.Task.ID}}"
+      <<if eq .Mistake "errors">>BROKEN: "500"<<end>>
+    volumes:
+      - <<.Monitor>>:/monitor:ro
+      <<if not .OnServer>>- ./site-<<.Site>>/version:/site.conf:ro<<end>>
     depends_on:
       migrate: {condition: service_completed_successfully}
     healthcheck:

@@ -102,7 +102,7 @@ func (c *chaos) recoverAll(ctx context.Context, e chaosEvent) error {
 	if err := c.deployGood(ctx, chaosEvent{on: e.on}, c.project); err != nil {
 		return err
 	}
-	token, err := c.Output(ctx, e.host(), c.binary, "token", "--quiet", "manager")
+	token, err := c.Output(ctx, e.host(), c.binary, "token", "--quiet", c.joiningRole())
 	if err != nil {
 		return err
 	}

@@ -96,7 +96,7 @@ func (c *chaos) checkNodes(ctx context.Context) error {
 		return err
 	}
 	var err error
-	for _, host := range chaosHosts { // after a recovery, only one is a manager
+	for _, host := range c.managers { // after a recovery, only one is a manager
 		if err = c.checkReadyOn(ctx, host); err == nil {
 			break
 		}
@@ -118,11 +118,12 @@ func (c *chaos) checkSettled(ctx context.Context) (chaosFacts, error) {
 func (c *chaos) checkManagers(ctx context.Context) error {
 	nodes, err := c.swarm("vm1").NodeList(ctx, swarm.NodeListOptions{})
 	for _, n := range nodes {
-		if n.ManagerStatus == nil || n.ManagerStatus.Reachability != swarm.ReachabilityReachable {
+		isReachable := n.ManagerStatus != nil && n.ManagerStatus.Reachability == swarm.ReachabilityReachable
+		if !isReachable && !slices.Contains(c.workers, n.Description.Hostname) {
 			return fmt.Errorf("%s is no reachable manager", n.Description.Hostname)
 		}
 	}
-	return errors.Join(err, onEach(ctx, chaosHosts, c.checkReadyOn))
+	return errors.Join(err, onEach(ctx, c.managers, c.checkReadyOn))
 }
 
 // checkServices compares each service with its tasks, and those with the engines' containers.
@@ -135,11 +136,16 @@ func (c *chaos) checkServices(ctx context.Context) error {
 	if err := errors.Join(servicesErr, tasksErr); err != nil {
 		return err
 	}
-	replicas, running := map[string]uint64{}, map[string]bool{}
+	replicas, running, slots := map[string]uint64{}, map[string]bool{}, map[string]string{}
 	for _, task := range tasks {
 		if task.Status.State != swarm.TaskStateRunning {
 			return fmt.Errorf("task %s is %s: %s", task.ID, task.Status.State, task.Status.Err)
 		}
+		slot := fmt.Sprintf("%s.%d", task.ServiceID, task.Slot)
+		if other, taken := slots[slot]; taken {
+			return fmt.Errorf("the tasks %s and %s run in the same slot", other, task.ID)
+		}
+		slots[slot] = task.ID
 		replicas[task.ServiceID]++
 		running[task.ID] = true
 	}

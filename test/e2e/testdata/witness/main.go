@@ -13,6 +13,7 @@
 //	witness journal FILE     append a numbered record for each request on 8000, and respond with its number
 //	witness ledger FILE      append the record of each POST on 8000, and list all for a GET
 //	witness migrate CODE     announce itself as a ledger does, and end with that code a second later
+//	witness site             serve on 8000, and tell the test when it is ready, serves and stops
 //	witness cat              repeat the input until it ends
 //	witness exit CODE        end with that code
 //	witness terminal         print the terminal's size whenever it changes, until a line of input is "end"
@@ -112,6 +113,8 @@ func run(args []string) error {
 		return keepLedger(args[1])
 	case args[0] == "migrate" && len(args) == 2:
 		return migrate(args[1])
+	case args[0] == "site":
+		return serveSite()
 	case args[0] == "terminal":
 		return watchTerminal()
 	case args[0] == "work" && (len(args) == 2 || len(args) == 3):
