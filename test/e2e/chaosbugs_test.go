@@ -36,6 +36,10 @@ var chaosBugs = []struct {
 	}, {
 		name: "networks are kept", check: checkRemoves,
 		bug: edit{"agent/docker/internal/engineclient/adapter.go", "return cli.NetworkRemove(ctx, id)", "return nil"},
+	}, {
+		// The site's two replicas are on different nodes, so at least one is on a worker.
+		name: "an assigned replacement wins", check: checkKeeps, script: "workers\nfreeze vm2 for=7s\nfreeze vm3 for=7s",
+		bug: edit{"orchestrator/resume.go", "return isReady || Done(t)", `return isReady || t.NodeID != ""`},
 	},
 }
 
@@ -61,7 +65,7 @@ func TestChaosBugsFitTheSource(t *testing.T) {
 func TestChaosFindsInjectedBugs(t *testing.T) {
 	needLab(t)
 	if os.Getenv("MINISWARM_TEST_ALL") != "1" {
-		t.Skip("it builds miniswarm six times; set MINISWARM_TEST_ALL=1")
+		t.Skip("it builds miniswarm for each bug; set MINISWARM_TEST_ALL=1")
 	}
 	for _, b := range chaosBugs {
 		t.Run(b.name, func(t *testing.T) {
