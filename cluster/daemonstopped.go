@@ -5,7 +5,7 @@ import "github.com/docker/docker/api/types/swarm"
 // DaemonStoppedMessage is the status message of a node that is [Node.DaemonStopped]. It is stored and compared, so it
 // must never be reworded. A new field would raise the feature level whenever a daemon restarts. To a leader of an
 // earlier release, the node is simply down.
-const DaemonStoppedMessage = "the daemon has stopped, and its containers keep running"
+const DaemonStoppedMessage = "the daemon has stopped, and its containers keep running without DNS"
 
 // DaemonStopped reports whether the node is down only because its daemon has stopped gracefully within the last minute.
 // It gets no new tasks, and keeps those that it runs.

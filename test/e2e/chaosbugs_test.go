@@ -39,7 +39,7 @@ var chaosBugs = []struct {
 	}, {
 		// The site's two replicas are on different nodes, so at least one is on a worker.
 		name: "an assigned replacement wins", check: checkKeeps, script: "workers\nfreeze vm2 for=7s\nfreeze vm3 for=7s",
-		bug: edit{"orchestrator/resume.go", "return isReady || Done(t)", `return isReady || t.NodeID != ""`},
+		bug: edit{"orchestrator/resume.go", "f.complete || isReady", `isReady || o.NodeID != ""`},
 	},
 }
 

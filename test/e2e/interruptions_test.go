@@ -81,6 +81,29 @@ func TestWorkOutlastsAnInterruption(t *testing.T) {
 	}
 }
 
+func TestSignalReachesACommandAfterAnInterruption(t *testing.T) {
+	c := sharedCluster(t)
+	c.typed(t, "service create --detach --name w --replicas 0 --constraint node.hostname==vm3", c.witness+":1")
+	pidFile := writeFile(t, "pid", "")
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() {
+		_, err := c.Output(ctx, "vm1", "sh", "-c", `echo $$ >"$0" && exec "$1" service run w`, pidFile, c.binary)
+		ended <- err
+	}()
+	c.untilPrinted(t, "service ps --format {{.CurrentState}} w", "Running")
+	applyTo(t, "vm3", c.Cut)
+	c.waitNodeState(t, "vm3", "Down")
+	if _, err := c.Output(ctx, "vm1", "sh", "-c", `kill "$(cat "$0")" && sleep 1`, pidFile); err != nil {
+		t.Error(err)
+	}
+	applyTo(t, "vm3", c.Heal)
+	if err := <-ended; err != nil {
+		t.Errorf("the command has not exited after SIGTERM: %v", err)
+	}
+}
+
 func TestOnlyManagerLosesItsNetwork(t *testing.T) {
 	c := sharedCluster(t)
 	c.typed(t, "service create --detach --name w --replicas 3", c.witness+":1")

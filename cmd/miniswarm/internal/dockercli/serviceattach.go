@@ -11,13 +11,16 @@ import (
 	"syscall"
 	"time"
 
+	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/cli/cli/command/container"
 	"github.com/docker/docker/api/types"
 	containertypes "github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
 // This file attaches the terminal to the one-off task of "service run", as "docker run" does for a container. The
@@ -28,6 +31,8 @@ const (
 	maxInterrupts = 3
 	// reasonLimit is how long it waits for the leader to say why the task's output has broken off.
 	reasonLimit = time.Second
+
+	signalRetryPause = 250 * time.Millisecond
 )
 
 // attachAndStart connects the command's streams and signals to a prepared task, starts it, and waits until it exits.
@@ -66,7 +71,7 @@ func attachAndStart(
 	output := make(chan error, 1)
 	go func() { output <- copyStreams(ctx, dc, conn, task, req) }() // ends with conn, unless nobody reads the output
 	running := sync.OnceFunc(func() {
-		forwarder.Go(func() { container.ForwardAllSignals(ctx, dc.Client(), task, forwarded) })
+		forwarder.Go(func() { container.ForwardAllSignals(ctx, signalRetrier{dc.Client()}, task, forwarded) })
 		if req.TTY && dc.Out().IsTerminal() {
 			_ = container.MonitorTtySize(ctx, dc, task, false) // it has no errors
 		}
@@ -103,6 +108,19 @@ func attachAndStart(
 		return st, broken
 	}
 	return st, nil
+}
+
+// signalRetrier repeats a signal until the task's node is reachable, because the task outlasts an interruption.
+type signalRetrier struct{ client.APIClient }
+
+// ContainerKill sends a signal.
+func (c signalRetrier) ContainerKill(ctx context.Context, task, signal string) error {
+	for {
+		err := c.APIClient.ContainerKill(ctx, task, signal)
+		if !cerrdefs.IsUnavailable(err) || !retry.Sleep(ctx, signalRetryPause) {
+			return err
+		}
+	}
 }
 
 // copyStreams copies input and output. It returns nil if the output has ended because the container has exited.
