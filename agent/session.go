@@ -324,7 +324,8 @@ func (s *session) sendHeartbeats(ctx context.Context, period time.Duration) erro
 		} else if silence > limit && !s.leaderUnresponsive.Swap(true) {
 			s.searchDue.Send()
 		}
-		if err := s.send(protocol.FromAgent{Heartbeat: &protocol.Heartbeat{Clock: time.Now()}}); err != nil {
+		heartbeat := &protocol.Heartbeat{Clock: time.Now(), EngineStalled: s.a.presence.Stalled()}
+		if err := s.send(protocol.FromAgent{Heartbeat: heartbeat}); err != nil {
 			return err
 		}
 	}

@@ -32,7 +32,7 @@ func (n *Node) announceRestart(ctx context.Context) {
 	}
 }
 
-// encryptsInDaemon reports whether some of the node's traffic ends with the daemon, because the kernel has no WireGuard.
+// encryptsInDaemon reports whether some traffic ends with the daemon, because the kernel has no WireGuard.
 func (m *membership) encryptsInDaemon() bool {
 	if m.mesh == nil {
 		return false

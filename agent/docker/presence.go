@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/beat"
@@ -16,6 +17,8 @@ const (
 	pingEvery, downPingInterval = 2 * time.Second, 500 * time.Millisecond
 	// hangLimit is how long an engine may take to respond to a ping. An overloaded machine needs seconds.
 	hangLimit = 15 * time.Second
+	// stallLimit is how long it may take until its events count as delayed.
+	stallLimit = 500 * time.Millisecond
 )
 
 // Presence tracks whether Docker Engine is available. The engine is "gone" while it is stopping, stopped, starting or
@@ -25,6 +28,8 @@ type Presence struct {
 	ping    func(context.Context) error
 	changed func(gone bool)
 	lost    chan struct{} // capacity 1; wakes Run
+
+	pingedAt atomic.Pointer[time.Time] // nil unless a ping awaits its response
 
 	mu      sync.Mutex
 	present context.Context         // guarded by mu; has ended while the engine is gone
@@ -41,6 +46,15 @@ func NewPresence(e Engine, ping func(context.Context) error, changed func(gone b
 
 // Gone reports whether the engine is gone.
 func (p *Presence) Gone() bool { return p != nil && p.current().Err() != nil }
+
+// Stalled reports whether the engine is slow to respond, but not gone yet. Nothing then notices a container's exit.
+func (p *Presence) Stalled() bool {
+	if p == nil || p.Gone() {
+		return false
+	}
+	at := p.pingedAt.Load()
+	return at != nil && time.Since(*at) > stallLimit
+}
 
 func (p *Presence) current() context.Context {
 	p.mu.Lock()
@@ -103,6 +117,8 @@ func (p *Presence) responds(ctx context.Context, wasGone bool) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, hangLimit)
 	defer cancel()
+	p.pingedAt.Store(new(time.Now()))
+	defer p.pingedAt.Store(nil)
 	return p.ping == nil || p.ping(ctx) == nil
 }
 

@@ -158,6 +158,8 @@ type Hello struct {
 type Heartbeat struct {
 	// Clock is the sender's time, so that the leader notices wrong clocks; zero if the sender does not report it.
 	Clock time.Time `json:",omitzero"`
+	// EngineStalled says that the node may not notice exits at the moment, so this heartbeat confirms no task states.
+	EngineStalled bool `json:",omitempty"`
 }
 
 // Trust tells a node which root certificates to trust: Root, and Next if there is one. A node whose own certificate was

@@ -413,6 +413,9 @@ func (s *session) read(ctx context.Context) error {
 		switch {
 		case m.Heartbeat != nil:
 			s.measureClock(m.Heartbeat.Clock)
+			if m.Heartbeat.EngineStalled {
+				s.confirmation.caughtUpAt = time.Now().Add(catchUpTime)
+			}
 			s.confirmTasks(time.Now())
 			s.d.cfg.Counters.Heartbeats.Add(1)
 			wakeup.Send(s.heartbeatDue)

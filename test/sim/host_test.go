@@ -141,6 +141,10 @@ func (h *host) start(ctx context.Context) (*process, error) {
 		Hostname: h.String(), Version: "sim", Logger: log,
 		Managers: h.knownManagers(), DataAddr: fmt.Sprintf("10.0.0.%d", h.i+1), OnNode: p.learnNode,
 		OnManagers: h.learnManagers,
+		Ping: func(ctx context.Context) error {
+			_, err := h.engine.Info(ctx)
+			return err
+		},
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			raw, err := h.w.net.dial(ctx, h.i, addr)
 			if err != nil {

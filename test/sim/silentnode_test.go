@@ -11,16 +11,18 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/deploy"
 )
 
-// TestSilenceIsNoUptime cuts off a worker between its report that a replica runs and the replica's crash.
+// TestSilenceIsNoUptime silences a worker or its engine between the report that a replica runs and its crash.
 func TestSilenceIsNoUptime(t *testing.T) {
 	for name, c := range map[string]struct {
+		kind    faultKind
 		restart string
 		silence time.Duration
 		detach  bool
 	}{
-		"the node returns":        {"any", 10 * time.Second, false},
-		"detached":                {"any", commandLimit, true},
-		"there is no replacement": {"none", commandLimit, false},
+		"the node returns":        {oneWay, "any", 10 * time.Second, false},
+		"the engine hangs":        {engineHup, "any", 10 * time.Second, false},
+		"detached":                {oneWay, "any", commandLimit, true},
+		"there is no replacement": {oneWay, "none", commandLimit, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -28,7 +30,7 @@ func TestSilenceIsNoUptime(t *testing.T) {
 				ctx, end := context.WithCancel(ctx)
 				defer s.crashes.Wait()
 				defer end()
-				s.crashes.Go(func() { s.w.isolateFirstReplica(ctx, c.silence) })
+				s.crashes.Go(func() { s.w.isolateFirstReplica(ctx, c.kind, c.silence) })
 				file := s.fileOnWorkers(program{lifetime: time.Second, exitCode: 1}, c.restart)
 				err := (&commands{ctx: ctx, w: s.w}).deploy(file, c.detach)
 				if err == nil || errors.Is(err, errNoResult) {
@@ -71,11 +73,11 @@ func (s *stackRun) fileOnWorkers(p program, restart string) string {
 	}, "\n")
 }
 
-func (w *world) isolateFirstReplica(ctx context.Context, lasts time.Duration) {
+func (w *world) isolateFirstReplica(ctx context.Context, kind faultKind, lasts time.Duration) {
 	for pause(ctx, 50*time.Millisecond) == nil {
 		for t := range w.newestSnapshot().Tasks() {
 			if t.Running() {
-				w.injectFaults(ctx, []fault{{kind: oneWay, host: w.hostOf(t.NodeID), lasts: lasts}})
+				w.injectFaults(ctx, []fault{{kind: kind, host: w.hostOf(t.NodeID), lasts: lasts}})
 				return
 			}
 		}
