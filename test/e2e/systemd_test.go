@@ -66,7 +66,7 @@ func TestSystemd(t *testing.T) {
 	}{
 		{"boot", h.awaitBoot}, {"install", h.install}, {"deploy", h.deploy}, {"backup", h.backUp},
 		{"upgrade", h.upgrade}, {"units", h.operateUnits}, {"reboot", h.rebootTwice}, {"reboot one", h.rebootOne},
-		{"firewall", h.restartFirewall}, {"remove", h.remove},
+		{"stop", h.stopForAWhile}, {"firewall", h.restartFirewall}, {"remove", h.remove},
 	} {
 		if !t.Run(chapter.name, chapter.run) {
 			return
@@ -218,6 +218,18 @@ func (h *bootedHosts) rebootOne(t *testing.T) {
 	h.run(t, "vm2", "systemctl enable --now miniswarm")
 	h.await(t, "vm2", "test $(cat /dev/null "+files+" | grep -c kept) = 3; docker ps | grep shop_db")
 	h.run(t, "vm1", "miniswarm stack rm --wait cache")
+}
+
+// stopForAWhile shows, with the default heartbeat period, that keepalives outlive the daemon's unit.
+func (h *bootedHosts) stopForAWhile(t *testing.T) {
+	h.run(t, "vm1", "miniswarm update --dispatcher-heartbeat 1s")
+	h.run(t, "vm2", "docker ps -q >containers; miniswarm stop")
+	h.await(t, "vm1", "miniswarm node inspect vm2 | grep 'containers keep running'")
+	h.run(t, "vm1", "sleep 4; miniswarm service ls | grep 'shop_db.*1/1'")
+	h.run(t, "vm2", "miniswarm start")
+	h.await(t, "vm1", "miniswarm node ls | grep 'vm2.*Ready'")
+	h.run(t, "vm2", "docker ps -q | diff containers -")
+	h.run(t, "vm1", "miniswarm update --dispatcher-heartbeat 20s")
 }
 
 // restartFirewall deletes all rules, as Debian's /etc/nftables.conf does, and follows the advice of doctor.

@@ -265,6 +265,9 @@ func (c *carryCluster) moveWithFault(t *testing.T, victim, step string) {
 		t.Errorf("db does not run on %s", want)
 	}
 	c.check(t, heal())
+	if dies != "" {
+		c.waitReconnected(t, dies) // after a quick boot, it has never been Down
+	}
 	c.waitAllReady(t)
 	if got := c.serves(t, asked); got != want {
 		t.Errorf("db runs on %s, want %s", got, want)
