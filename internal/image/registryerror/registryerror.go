@@ -29,10 +29,12 @@ func IsRateLimited(err error) bool { return err != nil && rateLimited.MatchStrin
 
 // IsFinal reports whether a pull has failed for its name or credentials, so that repeating it is no use.
 func IsFinal(err error) bool {
-	return IsNotFound(err) || IsDenied(err) || err != nil && refusedPull.MatchString(err.Error())
+	isRefused := err != nil && refusedPull.MatchString(err.Error())
+	return IsNotFound(err) || IsDenied(err) || isRefused
 }
 
 // IsTransient reports whether the registry is unreachable, failing or busy.
 func IsTransient(err error) bool {
-	return IsRateLimited(err) || err != nil && outage.MatchString(err.Error())
+	isOutage := err != nil && outage.MatchString(err.Error())
+	return IsRateLimited(err) || isOutage
 }
