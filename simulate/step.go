@@ -182,17 +182,25 @@ func (w *World) expireTimers() {
 		return
 	}
 	var changes []cluster.Change
+	var returning []string
 	snap := w.Snapshot()
 	for t := w.timers.first(); t != nil && !t.at.After(w.now); t = w.timers.first() {
 		w.timers.stop(t.timerKey)
 		switch t.kind {
 		case nodeStatus:
-			changes = w.appendNodeStatus(changes, snap.Node(t.id))
+			if w.unreachable[t.id] {
+				changes = w.appendNodeStatus(changes, snap.Node(t.id))
+			} else {
+				returning = append(returning, t.id)
+			}
 		case taskReport:
 			changes = w.appendReport(changes, snap.Task(t.id))
 		}
 	}
 	w.store(append(volumeReports(snap, changes), changes...)...)
+	for _, id := range returning { // one by one, because each may cancel tasks on other nodes
+		w.store(w.appendNodeStatus(nil, w.Snapshot().Node(id))...)
+	}
 }
 
 // pass runs the orchestrator once. A pass without new tasks does not advance the random seed, so that a clone draws the
