@@ -83,6 +83,7 @@ func (w *worker) stackReplicas() (tasks []replicastore.Task) {
 		if t, st := r.current(); isStackReplica(t) {
 			tasks = append(tasks, replicastore.Task{
 				Task: t, State: st.State, Stopping: !t.Wanted() || r.isRemoved(), Kept: r.keepsData.Load(),
+				Alone: r.wasAlone.Load(),
 			})
 		}
 	}
@@ -93,6 +94,9 @@ func (w *worker) stackReplicas() (tasks []replicastore.Task) {
 func (r *runner) noteKeptData(t *cluster.Task) {
 	if t.Labels[replicadata.LabelStart] != "" {
 		r.keepsData.Store(true)
+	}
+	if replicadata.IsAssignedAlone(t) {
+		r.wasAlone.Store(true)
 	}
 }
 

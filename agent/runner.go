@@ -58,6 +58,8 @@ type runner struct {
 	confirmed <-chan struct{}
 	// keepsData is set once the leader has said that the task's service has replica volumes.
 	keepsData atomic.Bool
+	// wasAlone is set once the task has been its service's only replica.
+	wasAlone atomic.Bool
 	// cannotStop limits the log lines about a container that does not stop.
 	cannotStop logthrottle.Failure
 

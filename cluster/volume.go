@@ -36,7 +36,8 @@ type Volume struct {
 	Ended []VolumeTransfer `json:",omitempty"`
 	// Leftovers are what ended transfers have left on nodes. The leader deletes them when it reaches the node.
 	Leftovers []VolumeLeftover `json:",omitempty"`
-	// Expires has, by node, when a replica's outdated anonymous volume or writable file is deleted.
+	// Expires has, by node, when a replica's outdated anonymous volume or writable file is expected to be deleted. It is
+	// zero for never. It is only shown: the node counts the days.
 	Expires map[string]time.Time `json:",omitempty"`
 	// Adopted is set once a service has mounted such a volume by its name. It is a named volume from then on.
 	Adopted bool `json:",omitempty"`

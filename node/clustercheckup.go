@@ -101,7 +101,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		wrongPorts,
 		checkup.UnnamedVolumes(snap, unnamed),
 		checkup.FailingOver(snap),
-		checkup.LeftBehind(volumes),
+		checkup.SetAside(snap, volumes),
 		checkup.UncheckedVolumes(volumes, slowVolumes),
 		checkup.NodesWithoutProxy(snap),
 		checkup.Labels(snap),

@@ -102,8 +102,8 @@ func volumesLeftBehind(containers []container.Summary) string {
 		for _, m := range c.Mounts {
 			if m.Type == mount.TypeVolume && m.Driver == "local" && !anonymousVolume.MatchString(m.Name) {
 				line := fmt.Sprintf("  %s, used by %s", m.Name, c.Labels[labelServiceName])
-				if _, expires := replicadata.Parse(m.Name); expires {
-					line += "; anonymous, so any other cluster on this machine deletes it after 7 days"
+				if _, isAnonymous := replicadata.Parse(m.Name); isAnonymous {
+					line += "; anonymous: if this machine joins a cluster, " + replicadata.HowLongKept
 				}
 				lines[line+"\n"] = true
 			}

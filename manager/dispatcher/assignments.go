@@ -23,6 +23,7 @@ type sentAssignments struct {
 	tasks    map[string]swarm.TaskState // desired state by task id
 	drained  map[string]bool            // ids of unhealthy tasks that may stop
 	kept     map[string]bool            // ids of tasks that were sent with replicadata.LabelStart
+	several  map[string]bool            // likewise for replicadata.LabelOneOfSeveral
 	secrets  map[string]uint64          // version index by id
 	configs  map[string]uint64          // version index by id
 	networks map[string]uint64          // version index by id
@@ -34,6 +35,7 @@ func newSentAssignments() *sentAssignments {
 		tasks:    map[string]swarm.TaskState{},
 		drained:  map[string]bool{},
 		kept:     map[string]bool{},
+		several:  map[string]bool{},
 		secrets:  map[string]uint64{},
 		configs:  map[string]uint64{},
 		networks: map[string]uint64{},
@@ -77,11 +79,12 @@ func (a *sentAssignments) difference(
 			keeps[t.ServiceID] = replicadata.Kept(snap, snap.Service(t.ServiceID))
 		}
 		becomesKept := keeps[t.ServiceID] && !a.kept[t.ID] && t.Wanted()
-		if known && desired == t.DesiredState && !becomesKept {
+		becomesOnly := a.several[t.ID] && t.Wanted() && replicadata.IsOnlyReplica(snap, t)
+		if known && desired == t.DesiredState && !becomesKept && !becomesOnly {
 			continue
 		}
 		send := withoutUnknownSocket(withLogDriver(t, snap.Cluster()), node)
-		send = withReplicaData(withOwnVolumes(send, snap.Cluster()), snap)
+		send = replicadata.ForNode(snap, withOwnVolumes(send, snap.Cluster()))
 		if shouldStop(t) && isReplica(t) && !drained(t) {
 			if known {
 				continue
@@ -92,6 +95,7 @@ func (a *sentAssignments) difference(
 			send = &draining
 		}
 		a.tasks[t.ID], a.kept[t.ID] = send.DesiredState, send.Labels[replicadata.LabelStart] != ""
+		a.several[t.ID] = send.Labels[replicadata.LabelOneOfSeveral] != ""
 		msg.Tasks = append(msg.Tasks, send)
 	}
 	for id := range a.tasks {
@@ -99,6 +103,7 @@ func (a *sentAssignments) difference(
 			delete(a.tasks, id)
 			delete(a.drained, id)
 			delete(a.kept, id)
+			delete(a.several, id)
 			msg.RemoveTasks = append(msg.RemoveTasks, id)
 		}
 	}

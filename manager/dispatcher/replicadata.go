@@ -19,33 +19,16 @@ import (
 // maxPathsLength limits what a node can add to a stored task.
 const maxPathsLength = 16 << 10
 
-// withLabel returns a copy of a task with a label, or without it if the value is empty.
-func withLabel(t *cluster.Task, key, value string) *cluster.Task {
-	out := *t
-	out.Labels = make(map[string]string, len(t.Labels)+1)
-	maps.Copy(out.Labels, t.Labels)
-	if out.Labels[key] = value; value == "" {
-		delete(out.Labels, key)
-	}
-	return &out
-}
-
-// withReplicaData returns the task with [replicadata.LabelStart], if its service keeps such data.
-func withReplicaData(t *cluster.Task, snap *cluster.Snapshot) *cluster.Task {
-	if !replicadata.Kept(snap, snap.Service(t.ServiceID)) {
-		return t
-	}
-	tasks := snap.TasksOfSlot(t.ServiceID, t.Slot)
-	if isGlobal := t.Slot == 0; isGlobal {
-		tasks = snap.TasksOfNode(t.NodeID)
-	}
-	for o := range tasks {
-		isPredecessor := o.ID != t.ID && o.ServiceID == t.ServiceID && o.NodeID == t.NodeID
-		if isPredecessor && !replicadata.Stale(o) {
-			return withLabel(t, replicadata.LabelStart, replicadata.Inherit)
+// nodesOfOnlyReplica returns the nodes that may have to learn that a service was scaled down to one replica.
+func nodesOfOnlyReplica(snap *cluster.Snapshot, serviceID string) (nodes []string) {
+	if s := snap.Service(serviceID); s != nil && replicadata.IsSingle(s) {
+		for t := range snap.TasksOfService(s.ID) {
+			if t.Wanted() && t.NodeID != "" {
+				nodes = append(nodes, t.NodeID)
+			}
 		}
 	}
-	return withLabel(t, replicadata.LabelStart, replicadata.Fresh)
+	return nodes
 }
 
 // storeReplicaData stores the replica volumes that tasks report. They must be stored before the task states of the same

@@ -54,7 +54,7 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 	defer d.mu.Unlock()
 	snap := d.cfg.Store.Snapshot()
 	marked, urgent := d.mesh.marked(), d.mesh.urgent
-	wake := map[string]bool{}
+	wake, services := map[string]bool{}, map[string]bool{}
 	wakeAll := false
 	for _, ev := range batch {
 		d.mesh.observe(ev)
@@ -64,6 +64,9 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 				if t, ok := o.(*cluster.Task); ok && t.NodeID != "" {
 					wake[t.NodeID] = true
 				}
+			}
+			if old, ok := ev.Old.(*cluster.Task); ok && old.Wanted() {
+				services[old.ServiceID] = true
 			}
 			if t := snap.Task(ev.ID()); t == nil || cluster.Terminal(t.Status.State) || !stopping(t) {
 				delete(d.drains, ev.ID())
@@ -79,6 +82,7 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 				delete(d.duplicatesLogged, ev.ID())
 			}
 		case cluster.KindService:
+			services[ev.ID()] = true
 			wakeAll = wakeAll || ev.New == nil // any node may keep its logs
 			wakeAll = wakeAll || changesHostData(ev)
 			for _, id := range nodesToTellReadiness(snap, ev) {
@@ -97,6 +101,11 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 	if wakeAll {
 		d.wakeAllLocked()
 		return
+	}
+	for service := range services {
+		for _, id := range nodesOfOnlyReplica(snap, service) {
+			wake[id] = true
+		}
 	}
 	for id := range wake {
 		d.wakeLocked(id)

@@ -83,7 +83,7 @@ func TestTakeOverAndGoBack(t *testing.T) {
 	p.shell("sed -i 's/role: db/&, release: two/' compose.yml; miniswarm stack deploy")
 	p.write("d")
 
-	expectNone(t, p.shell("miniswarm stack rm --wait blog; compose up -d --force-recreate"), "deleted in 7 days")
+	expectNone(t, p.shell("miniswarm stack rm --wait blog; compose up -d --force-recreate"), "starts without")
 	p.write("e")
 }
 

@@ -38,7 +38,10 @@ const (
 )
 
 // DiskNearlyFull reports whether a file system with that many free bytes deserves a warning.
-func DiskNearlyFull(free, total float64) bool { return free < 512<<20 || free < 0.05*total }
+func DiskNearlyFull(free, total float64) bool { return free < DiskReserve(total) }
+
+// DiskReserve returns the free bytes below which a file system is nearly full.
+func DiskReserve(total float64) float64 { return max(512<<20, 0.05*total) }
 
 // Problems returns what has run out at present. There is one problem for each kind, and for memory one for each
 // service.

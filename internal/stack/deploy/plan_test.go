@@ -115,7 +115,7 @@ func TestPruneNamesTheDataThatExpires(t *testing.T) {
 	f, task := shopFacts(t, t.TempDir()), swarm.Task{}
 	task.Labels = map[string]string{replicadata.LabelWritten: "/var/lib/mysql"}
 	f.tasks = map[string][]swarm.Task{"former": {{}, task}}
-	if got := fmt.Sprint(makePlan(f).warnings); !strings.Contains(got, "/var/lib/mysql is deleted 7 days") {
+	if got := fmt.Sprint(makePlan(f).warnings); !strings.Contains(got, "without what it wrote to /var/lib/mysql") {
 		t.Errorf("got %s", got)
 	}
 }

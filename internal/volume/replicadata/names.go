@@ -16,6 +16,9 @@ import (
 // LabelTarget is on every replica volume that a node has created. Its value is the path in the container.
 const LabelTarget = "miniswarm.replica-data"
 
+// LabelSetAside is on a volume with the data that a move has replaced. Its value is the name that the data had.
+const LabelSetAside = "miniswarm.set-aside-from"
+
 // Name returns the name of a task's volume at a container path, such as "shop_db.1_var-lib-mysql-5e1f07a9c3". The hash
 // has one part for the service, and one for the path and the [cluster.Task.DataID]. So a replica that starts afresh
 // gets new names, and can neither inherit nor overwrite what it has left behind.
@@ -29,8 +32,8 @@ func OwnerName(t *cluster.Task) string {
 	return cmp.Or(t.Labels[LabelOwner], t.ServiceAnnotations.Name)
 }
 
-// PreviousName returns the name under which a node keeps the data that a task's start has replaced in a volume.
-func PreviousName(volume, taskID string) string { return fmt.Sprintf("%s-before-%.8s", volume, taskID) }
+// PreviousName returns the name under which a node keeps the data that a task or a move has replaced in a volume.
+func PreviousName(volume, id string) string { return fmt.Sprintf("%s-before-%.8s", volume, id) }
 
 // IsPrevious reports whether a name is a [PreviousName].
 func IsPrevious(volume string) bool {

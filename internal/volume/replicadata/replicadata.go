@@ -30,6 +30,8 @@ const (
 	LabelOwner = "miniswarm.data-owner"
 	// LabelStart is set if the task's service keeps its data. It is not stored: the leader adds it for the node.
 	LabelStart = "miniswarm.implicit-data-start"
+	// LabelOneOfSeveral is added likewise. It lets the volumes that the task creates expire.
+	LabelOneOfSeveral = "miniswarm.one-of-several"
 )
 
 // The values of [LabelStart]. Only nodes of 0.7 tell them apart.

@@ -18,6 +18,9 @@ var (
 // replica's next container on the node, but is never reported, and is deleted with the replica.
 func IsScratch(target string) bool {
 	contains := func(tree string) bool { return strings.HasPrefix(path.Clean(target)+"/", tree) }
+	if contains("/var/cache/bind/") { // BIND keeps zones and keys there
+		return false
+	}
 	return IsBuild(target) || slices.Contains(scratchNames, path.Base(target)) ||
 		slices.ContainsFunc(scratchTrees, contains)
 }

@@ -20,19 +20,19 @@ const (
 	reserve = 64 << 20
 )
 
-// copyTree copies a directory that may be in use, and returns the state that it had. A failed copy is removed.
-func (v *replicaVolume) copyTree(ctx context.Context, from, to string) (copied snapshot, err error) {
+// copyTree copies a directory that may be in use. A failed copy is removed.
+func (v *replicaVolume) copyTree(ctx context.Context, from, to string) (err error) {
 	size, sizeErr := treecopy.Measure(ctx, from)
 	free, err := treecopy.Free(v.home)
 	if err := cmp.Or(sizeErr, err); err != nil {
-		return nil, err
+		return err
 	}
 	if needed := size.Disk + min(size.Disk, reserve); needed > free {
-		return nil, fmt.Errorf("a copy needs %s, but the node's disk has only %s free",
+		return fmt.Errorf("a copy needs %s, but the node's disk has only %s free ('miniswarm doctor' lists unused data)",
 			units.BytesSize(float64(needed)), units.BytesSize(float64(free)))
 	}
 	if err := os.Mkdir(to, 0o700); err != nil {
-		return nil, err
+		return err
 	}
 	source, target := treecopy.NewSource(from, v.home), treecopy.NewTarget(to, v.home)
 	defer func() {
@@ -41,34 +41,35 @@ func (v *replicaVolume) copyTree(ctx context.Context, from, to string) (copied s
 		}
 	}()
 	if err := treecopy.Begin(ctx, source, target); err != nil {
-		return nil, err
+		return err
 	}
 	busy := ""
 	for pass := range maxPasses {
 		if _, err := treecopy.Pass(ctx, source, target, nil); err != nil || pass > 0 && busy == "" {
-			return copied, err
+			return err
 		}
-		if copied, busy, err = capture(ctx, source, from); err != nil {
-			return nil, err
+		if busy, err = capture(ctx, source, from); err != nil {
+			return err
 		}
 	}
-	return nil, fmt.Errorf("the running replica keeps writing %s, so a copy could be corrupt", cmp.Or(busy, "files"))
+	return fmt.Errorf("the running replica keeps writing %s, so a copy could be corrupt", cmp.Or(busy, "files"))
 }
 
 // capture reads the changes for the next pass, and names a binary file that has changed meanwhile. A text file, such as
 // a log, is valid without its last lines.
-func capture(ctx context.Context, source *treecopy.Source, dir string) (before snapshot, busy string, err error) {
-	if before, err = snapshotOf(ctx, dir); err != nil {
-		return nil, "", err
+func capture(ctx context.Context, source *treecopy.Source, dir string) (busy string, err error) {
+	before := make(map[string]stamp)
+	if err := walk(ctx, dir, func(f file) error { before[f.path] = f.stamp(); return nil }); err != nil {
+		return "", err
 	}
 	if _, err := source.Capture(ctx, nil); err != nil {
-		return nil, "", err
+		return "", err
 	}
 	err = walk(ctx, dir, func(f file) error {
-		if before[f.path] != f.modification() && !filekind.IsText(f.head()) {
+		if before[f.path] != f.stamp() && !filekind.IsText(f.head()) {
 			busy = f.path
 		}
 		return nil
 	})
-	return before, busy, err
+	return busy, err
 }

@@ -10,7 +10,7 @@
 //	miniswarm-record       see [record]
 //	miniswarm-file         a hard link to _data/content, which containers mount
 //	miniswarm-original     the old container's directory during a start-first update
-//	miniswarm-digest       in a previous version, the digest of its files when they were taken out of use
+//	miniswarm-expires      the volume may expire; package volumehost counts its unused time in miniswarm-unused
 //	miniswarm-loan         in an anonymous volume of Docker Compose, see [loan]
 //	miniswarm-listing-*    the files of a seed
 //	miniswarm-temporary-*  seeds and copies that are not in place yet, and garbage

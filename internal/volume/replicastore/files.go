@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -12,7 +11,7 @@ import (
 	"regexp"
 	"syscall"
 
-	"github.com/opencontainers/go-digest"
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
 
 // This file reads the files of a volume, always through an os.Root, so that no link leads to the host's files.
@@ -109,22 +108,29 @@ func (f file) head() []byte {
 	return start
 }
 
-// snapshot has the stamps of a directory's data, by path.
-type snapshot map[string]stamp
-
-// modification leaves out the time of the last change of the inode, because hard links change that.
-func (f file) modification() stamp {
-	return stamp{f.Sys().(*syscall.Stat_t).Ino, f.Size(), f.ModTime().UnixNano()}
+// stamp usually changes with a file's content. That saves reading, but never decides a deletion.
+type stamp struct {
+	inode      uint64
+	size, time int64
 }
 
-func snapshotOf(ctx context.Context, dir string) (snapshot, error) {
-	s := snapshot{}
-	return s, walk(ctx, dir, func(f file) error {
-		if f.isData() {
-			s[f.path] = f.modification()
-		}
-		return nil
+func (f file) stamp() stamp {
+	st := f.Sys().(*syscall.Stat_t)
+	return stamp{st.Ino, st.Size, st.Ctim.Nano()}
+}
+
+// fingerprint sums up the data in one of the volume's directories. A scratch volume needs none.
+func (r record) fingerprint(ctx context.Context, dir string) treecopy.Fingerprint {
+	if r.Scratch {
+		return ""
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return ""
+	}
+	defer root.Close()
+	return treecopy.ContentFingerprintOf(ctx, dir, func(path string) bool {
+		info, err := root.Lstat(path)
+		return err != nil || file{info, root, path}.isData()
 	})
 }
-
-func (s snapshot) digest() string { return digest.FromString(fmt.Sprint(s)).Encoded() } // fmt sorts maps

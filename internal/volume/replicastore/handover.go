@@ -10,6 +10,8 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
 
 // handover says that a container, the holder, has the replica's data in a directory other than _data. Either it was
@@ -19,8 +21,9 @@ type handover struct {
 	Dir string
 	// Holder and Successor are containers. Task is that of the successor, or else that of the holder.
 	Holder, Successor, Task string
-	// Copied is the digest of Dir's snapshot when the successor got its copy. It is empty if Dir must be kept anyway.
-	Copied string
+	// Copied is what the successor has got of Dir's files. It is empty if Dir must be kept anyway. Given is what the
+	// successor has started with.
+	Copied, Given treecopy.Fingerprint
 	// Served is set once the successor's task was running, so that clients may have written to the copy.
 	Served bool
 }
@@ -88,8 +91,7 @@ func (v *replicaVolume) settle(ctx context.Context, removed string) error {
 	case useOriginal:
 		return v.store.cfg.Exclusively(ctx, v.name, func() error { return v.restoreOriginal(ctx, r, holder.Running) })
 	case useCopy:
-		now, err := snapshotOf(ctx, h.Dir)
-		if err := v.retire(ctx, r, h.Dir, h.Task, err != nil || now.digest() != h.Copied); err != nil {
+		if err := v.retire(ctx, r, h.Dir, h.Task, treecopy.Changed(h.Copied, r.fingerprint(ctx, h.Dir))); err != nil {
 			return err
 		}
 		r.Handover = handover{}
@@ -100,15 +102,16 @@ func (v *replicaVolume) settle(ctx context.Context, removed string) error {
 
 func (v *replicaVolume) restoreOriginal(ctx context.Context, r record, holderRuns bool) error {
 	h, data := r.Handover, v.path(dataDir)
-	r.Handover = handover{}
 	if !exists(h.Dir) { // it has not left its place, or is back
+		r.Handover = handover{}
 		return v.save(r)
 	}
 	v.state.Store(unknown)
-	isFailedCopy := h.Successor != "" && !h.Served && holderRuns
-	if err := v.retire(ctx, r, data, h.Task, !isFailedCopy && hasData(ctx, data)); err != nil {
+	hasOwnWrites := hasData(ctx, data) && treecopy.Changed(h.Given, r.fingerprint(ctx, data))
+	if err := v.retire(ctx, r, data, h.Task, hasOwnWrites); err != nil {
 		return err
 	}
+	r.Handover = handover{}
 	if holderRuns && h.Dir != v.path(originalDir) {
 		// That container does not protect the named volume from a prune.
 		r.Handover = handover{Dir: h.Dir, Holder: h.Holder, Task: h.Task}

@@ -109,7 +109,7 @@ func (v *replicaVolume) borrow(ctx context.Context, m replicaMount, all []contai
 		}
 		return true, v.lock.with(ctx, func() error {
 			l.Borrower = v.name
-			if err := v.store.saveLoan(l); err != nil {
+			if err := errors.Join(KeepForever(v.home), v.store.saveLoan(l)); err != nil {
 				return err
 			}
 			if seeds, _ := projectmounts.SeedsOf(dir); len(seeds) == 0 { // without a seed, every file counts as written
@@ -153,7 +153,7 @@ func (s *Store) endLoan(ctx context.Context, l loan, movedTo string) (isReturned
 	hasLender := len(usersOf(all, l.Volume)) > 0
 	if movedTo != "" && hasLender {
 		return false, fmt.Errorf("volume %s has moved to %s, so Docker Compose cannot get its data back; move it back "+
-			"with 'miniswarm volume move' within 7 days, and run this command again. If %[2]s is lost, run "+
+			"with 'miniswarm volume move', and run this command again. If %[2]s is lost, run "+
 			"'docker compose rm SERVICE' for only that service", l.Borrower, movedTo)
 	}
 	v := s.knownVolume(l.Borrower)

@@ -112,6 +112,7 @@ func (v *replicaVolume) removeIfHidden(ctx context.Context) error {
 	}
 	return v.store.cfg.Exclusively(ctx, v.name, func() error {
 		if !r.Scratch {
+			v.comparison.distrustTimes()
 			if err := v.check(ctx); err != nil || v.state.Load() != unwritten {
 				return err
 			}

@@ -35,6 +35,7 @@ type node struct {
 	dir, target string
 	isFile      bool
 	isMoving    bool
+	labels      map[string]string // of new tasks
 	store       *Store
 	tasks       []Task
 	seeds       map[string]string // files by id
@@ -142,6 +143,7 @@ func (n *node) assign(id, files string) (*cluster.Task, *docker.Container) {
 	}
 	t := &cluster.Task{Task: swarm.Task{ID: id, ServiceID: "db", Slot: 1}}
 	t.ServiceAnnotations.Name, t.CreatedAt = "db", time.Unix(int64(len(n.tasks)), 0)
+	t.Labels = n.labels
 	t.Spec.ContainerSpec = &swarm.ContainerSpec{Mounts: mounts}
 	n.tasks = append(n.tasks, Task{Task: t, State: swarm.TaskStateStarting, Kept: true})
 	labels := map[string]string{docker.LabelTaskID: id, docker.LabelServiceID: "db"}

@@ -85,7 +85,7 @@ func (v *replicaVolume) prepare(ctx context.Context, m replicaMount) (record, er
 		return r, nil
 	}
 	if !m.isBuild() {
-		if err := v.check(ctx); err != nil { // the check at the start then has little to read
+		if err := v.check(ctx); err != nil {
 			return r, err
 		}
 	}

@@ -43,6 +43,8 @@ type Task struct {
 	State swarm.TaskState
 	// Stopping is set if it was told to stop, and Kept if its service has replica volumes.
 	Stopping, Kept bool
+	// Alone is set once [replicadata.IsAssignedAlone] was true.
+	Alone bool
 }
 
 func (t Task) isLive() bool { return t.Task != nil && !cluster.Terminal(t.State) }
@@ -149,7 +151,7 @@ func (s *Store) sync(ctx context.Context) error {
 		}
 		tasks := s.cfg.Tasks()
 		s.setTasks(tasks)
-		if err := s.findContainers(ctx, tasks); err != nil {
+		if err := errors.Join(s.keepSingleReplicas(), s.findContainers(ctx, tasks)); err != nil {
 			return err
 		}
 		s.adoptAll(ctx, tasks)

@@ -8,13 +8,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/volume"
 	"golang.org/x/sys/unix"
-
-	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 func TestWhatTheNextTaskGets(t *testing.T) {
@@ -28,6 +25,7 @@ func TestWhatTheNextTaskGets(t *testing.T) {
 			"/data", "5.ldb=\x001 M2=\x00", "-M2 M7=\x00", "5.ldb=\x002 M2=\x00", "5.ldb=\x001 M7=\x00", "", "5.ldb",
 		},
 		"PID file":     {"/data", "", "pids/server.pid=1 motor.pid=gain", "", "motor.pid=gain", "", ""},
+		"BIND":         {"/var/cache/bind", "", "zone=1", "", "zone=1", "", ""},
 		"build":        {"/app/.next", "a.js=1", "page.html=1", "b.js=2", "b.js=2", "", ""},
 		"same config":  {"/app.conf", "content=1", "content=x", "content=1", "content=x", "", ""},
 		"new config":   {"/app.conf", "content=1", "content=x", "content=2", "content=2", "content=x", "-before-b"},
@@ -131,23 +129,6 @@ func TestStartFirstLosesNoWrite(t *testing.T) {
 	}
 }
 
-func TestAPreviousVersionStaysIfItWasWrittenTo(t *testing.T) {
-	for _, written := range []string{"", "content=adopted"} {
-		n := newNode(t, "/app.conf")
-		for _, task := range []string{"a", "b", "c"} {
-			n.start(task, "content="+task)
-			n.write(n.data(), "content=by-"+task)
-			if task == "b" {
-				n.write(n.previous("b"), written)
-				n.outliveRetention("b")
-			}
-			n.end(task)
-		}
-		n.expect(n.previous("b"), written)
-		n.expect(n.previous("c"), "content=by-b")
-	}
-}
-
 func TestAnInterruptedHandoverIsUndone(t *testing.T) {
 	for missingRenames := range 3 {
 		n := newNode(t, "/data")
@@ -195,7 +176,7 @@ func TestACopyNeedsFreeSpace(t *testing.T) {
 	n.write(n.data(), "rows="+strings.Repeat("x", 600<<10))
 	err := n.ready("b", "")
 	left, _ := filepath.Glob(n.beside("*/rows"))
-	if !strings.Contains(fmt.Sprint(err), "free; use the update order stop-first") || len(left) != 1 {
+	if !strings.Contains(fmt.Sprint(err), "; use the update order stop-first") || len(left) != 1 {
 		t.Errorf("the start gives %v, and leaves %q", err, left)
 	}
 }
@@ -215,7 +196,7 @@ func TestABusyDatabaseIsNotCopied(t *testing.T) {
 		f, err := os.Create(filepath.Join(n.data(), "file"))
 		n.must(err)
 		ctx := onEachCheck{t.Context(), func() { _, _ = f.WriteString(line) }}
-		_, err = n.store.volume(n.name()).copyTree(ctx, n.data(), n.beside("copy"))
+		err = n.store.volume(n.name()).copyTree(ctx, n.data(), n.beside("copy"))
 		if (err != nil) != isRefused || exists(n.beside("copy")) == isRefused {
 			t.Errorf("%q: %v", line, err)
 		}
@@ -299,15 +280,5 @@ func TestRollbackKeepsTheOverwrittenFile(t *testing.T) {
 	run("b", "2", "defaults")
 	run("c", "1", "later")
 	n.expect(n.previous("b"), "content=settings")
-
-	n.outliveRetention("b")
-	run("d", "2", "last")
-	n.expect(n.previous("b"), "")
 	n.expect(n.previous("c"), "content=defaults")
-}
-
-// outliveRetention backdates the version that a task has replaced.
-func (n *node) outliveRetention(task string) {
-	longAgo := time.Now().Add(-replicadata.Retention - time.Hour)
-	n.must(os.Chtimes(filepath.Join(n.previous(task), "..", digestFile), longAgo, longAgo))
 }

@@ -53,14 +53,13 @@ func (v *replicaVolume) update(ctx context.Context, m replicaMount, h handover) 
 	if old := r.Handover; old.Successor != "" || cmp.Or(old.Holder, h.Holder) != h.Holder {
 		return fmt.Errorf("%w: container %.12s still runs", ErrInUse, old.Holder)
 	}
-	if err == nil && h.Holder != "" {
-		var before snapshot // before prepare checks for writes, so that none is missed
-		before, err = snapshotOf(ctx, r.current(v.home))
-		h.Copied = before.digest()
-	}
 	if err != nil {
 		return err
 	}
+	if h.Holder != "" && v.state.Load() != written { // before prepare checks for writes, so that none is missed
+		h.Copied = r.fingerprint(ctx, r.current(v.home))
+	}
+	v.comparison.distrustTimes()
 	if r, err = v.prepare(ctx, m); err != nil {
 		return err
 	}
@@ -79,12 +78,22 @@ func (v *replicaVolume) update(ctx context.Context, m replicaMount, h handover) 
 	defer func() { v.staged = stagedSeed{} }()
 	switch a {
 	case merge:
-		return v.merge(ctx, m, seeds)
+		err = v.merge(ctx, m, seeds)
 	case overwrite:
 		v.store.warn(m, fmt.Sprintf("this version replaces what tasks had written to %s; their last version is kept "+
-			"as volume %s, which 'miniswarm volume export' saves", m.target, replicadata.PreviousName(v.name, h.Task)))
+			"for 7 days as volume %s, which 'miniswarm volume export' saves",
+			m.target, replicadata.PreviousName(v.name, h.Task)))
 	}
-	return nil
+	if err != nil || h.Holder == "" {
+		return err
+	}
+	if r, err = readRecord(v.home); err != nil {
+		return err
+	}
+	if r.Handover.Given = r.Handover.Copied; a != keep {
+		r.Handover.Given = r.fingerprint(ctx, v.path(dataDir))
+	}
+	return v.save(r)
 }
 
 // exchange gives the volume another directory: the staged seed, or a copy of the data.
@@ -93,11 +102,10 @@ func (v *replicaVolume) exchange(ctx context.Context, r record, h handover, a ac
 	switch a {
 	case keep, merge:
 		next = v.temporary()
-		copied, err := v.copyTree(ctx, r.current(v.home), next)
-		if err != nil {
+		if err := v.copyTree(ctx, r.current(v.home), next); err != nil {
 			return fmt.Errorf("%w; use the update order stop-first, which needs no copy", err)
 		}
-		h.Copied = copied.digest()
+		h.Copied = r.fingerprint(ctx, next)
 	case overwrite:
 		h.Copied = ""
 	}

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -32,7 +31,6 @@ const (
 	hiddenFile      = "miniswarm-hidden"
 	recordFile      = "miniswarm-record"
 	mountedFile     = "miniswarm-file"
-	digestFile      = "miniswarm-digest"
 	originalDir     = "miniswarm-original"
 	temporaryPrefix = "miniswarm-temporary-"
 )
@@ -121,6 +119,9 @@ func (v *replicaVolume) create(ctx context.Context, m replicaMount) (record, err
 		if err := errors.Join(os.Mkdir(v.home, 0o701), os.WriteFile(v.path(hiddenFile), nil, 0o600)); err != nil {
 			return r, err
 		}
+		if isNewData := m.legacyDir == ""; isNewData && m.task.Labels[replicadata.LabelOneOfSeveral] != "" {
+			LetExpire(v.home)
+		}
 	}
 	labels := make(map[string]string)
 	maps.Copy(labels, m.labels)
@@ -147,7 +148,7 @@ func (v *replicaVolume) move(ctx context.Context, from, to string) error {
 	err := unix.Rename(from, to)
 	if err == unix.EXDEV { // 0.7 kept writable files in the daemon's state directory
 		copied := v.temporary()
-		if _, err := v.copyTree(ctx, from, copied); err != nil {
+		if err := v.copyTree(ctx, from, copied); err != nil {
 			return err
 		}
 		if err := v.move(ctx, copied, to); err != nil {
@@ -161,8 +162,8 @@ func (v *replicaVolume) move(ctx context.Context, from, to string) error {
 	return safefile.SyncDir(filepath.Dir(to))
 }
 
-// retire takes a directory out of use. With keep, it becomes the volume's previous version, named after the task
-// that has replaced it. Otherwise it is deleted in the background.
+// retire takes a directory out of use. With keep, it is set aside as a volume that is named after the task that has
+// replaced it. Otherwise it is deleted in the background.
 func (v *replicaVolume) retire(ctx context.Context, r record, dir, taskID string, keep bool) error {
 	defer v.wake.Send()
 	if !exists(dir) {
@@ -171,41 +172,28 @@ func (v *replicaVolume) retire(ctx context.Context, r record, dir, taskID string
 	if !keep || r.Scratch {
 		return v.move(ctx, dir, v.temporary())
 	}
-	cfg, next := v.store.cfg, replicadata.PreviousName(v.name, taskID)
-	older, _ := fs.Glob(os.DirFS(v.store.root), replicadata.PreviousName(v.name, "*")) // the pattern is valid
-	for _, name := range older {
-		home := filepath.Join(v.store.root, name)
-		// A rollback overwrites a file again within seconds, and only the first version has the user's settings.
-		isRecentFile := exists(v.path(mountedFile)) && retiredSince(home, time.Now().Add(-replicadata.Retention))
-		isReplaced := !isRecentFile && isAsRetired(ctx, home)
-		if name == next || isReplaced {
-			_ = cfg.Exclusively(ctx, name, func() error { return cfg.Engine.DeleteVolume(ctx, name) }) // one in use stays
-		}
+	name := replicadata.PreviousName(v.name, taskID)
+	for n := 2; hasFiles(filepath.Join(v.store.root, name, dataDir)); n++ {
+		name = fmt.Sprint(replicadata.PreviousName(v.name, taskID), "-", n)
 	}
-	previous, err := cfg.Engine.CreateVolume(ctx, next, r.labels())
+	previous, err := v.store.cfg.Engine.CreateVolume(ctx, name, r.labels())
 	if err != nil {
 		return err
 	}
-	defer cfg.Revealed(previous.Name)
+	defer v.store.cfg.Revealed(name)
 	if err := v.move(ctx, dir, previous.Mountpoint); err != nil {
 		return err
 	}
-	if files, err := snapshotOf(ctx, previous.Mountpoint); err == nil { // without a digest, the volume just stays
-		_ = os.WriteFile(filepath.Join(v.store.root, next, digestFile), []byte(files.digest()), 0o600)
+	// What makes way for an adopted directory is no version of it.
+	if isAdopting := r.Handover.Dir != "" && r.Handover.Successor == ""; !isAdopting {
+		LetExpire(filepath.Dir(previous.Mountpoint))
 	}
 	return safefile.SyncDir(v.store.root)
 }
 
-func retiredSince(home string, t time.Time) bool {
-	info, err := os.Stat(filepath.Join(home, digestFile))
-	return err == nil && info.ModTime().After(t)
-}
-
-// isAsRetired reports whether nobody has written to a previous version, which a service may have mounted by its name.
-func isAsRetired(ctx context.Context, home string) bool {
-	then, _ := os.ReadFile(filepath.Join(home, digestFile))
-	now, err := snapshotOf(ctx, filepath.Join(home, dataDir))
-	return err == nil && now.digest() == string(then)
+func hasFiles(dir string) bool {
+	entries, _ := os.ReadDir(dir) // a rename onto it meets the same error
+	return len(entries) > 0
 }
 
 // linkFile updates the path from which containers mount an uploaded file. They cannot mount it from the data: an import

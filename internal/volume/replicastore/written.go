@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -89,11 +88,9 @@ type comparison struct {
 	entries int
 }
 
-// stamp changes with a file's content.
-type stamp struct {
-	inode      uint64
-	size, time int64
-}
+// distrustTimes makes the next comparison read every file, as it must before a deletion. A write through mmap can leave
+// a file's times as they are.
+func (c *comparison) distrustTimes() { clear(c.verified) }
 
 func (c *comparison) differs(ctx context.Context, dir string) (differs bool, err error) {
 	missing := len(c.listing) - 1 // the root is not visited
@@ -119,8 +116,7 @@ func (c *comparison) hasContent(f file, content string) bool {
 	if f.IsDir() {
 		return content == api.ListedDirectory
 	}
-	st := f.Sys().(*syscall.Stat_t)
-	now := stamp{st.Ino, st.Size, st.Ctim.Nano()}
+	now := f.stamp()
 	if c.verified[f.path] == now {
 		return true
 	}

@@ -10,6 +10,7 @@ import (
 	"net/http"
 
 	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // Client sends the leader's volume requests to nodes. Its only timeouts are those of Dial and of the contexts.
@@ -42,6 +43,19 @@ func (c Client) Discard(ctx context.Context, node, volume, id string) (activated
 // other containers use it. A volume that does not exist is no error.
 func (c Client) Remove(ctx context.Context, node, volume string) error {
 	_, err := c.call(ctx, node, Request{Op: OpRemove, Activation: Activation{Volume: volume}})
+	return err
+}
+
+// Expiring lists the node's unused volumes that may expire. The needed ones count as used, and the adopted ones never
+// expire from now on.
+func (c Client) Expiring(ctx context.Context, node string, needed, adopted []string) (replicadata.Expiring, error) {
+	a, err := c.call(ctx, node, Request{Op: OpExpiring, Volumes: needed, Adopted: adopted})
+	return a.Expiring, err
+}
+
+// Expire deletes a volume that Expiring has listed. It refuses with [InUse] if it was written to while it was listed.
+func (c Client) Expire(ctx context.Context, node, volume string) error {
+	_, err := c.call(ctx, node, Request{Op: OpExpire, Activation: Activation{Volume: volume}})
 	return err
 }
 

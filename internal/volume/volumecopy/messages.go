@@ -3,6 +3,8 @@ package volumecopy
 import (
 	"slices"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
 
 // This file has the data types that the leader and nodes exchange to move, copy, export and import volumes. A pass is
@@ -36,6 +38,10 @@ type Info struct {
 	// Origin identifies the volume, to distinguish it from a later one with the same name. Moves and restores preserve
 	// the origin. An imported volume inherits the origin of the volume that it replaces.
 	Origin string `json:",omitempty"`
+	// Ancestors are the files that the data's moves have left on their sources. The data has all their writes.
+	Ancestors []treecopy.Fingerprint `json:",omitempty"`
+	// MayExpire is set in the last pass of a move, for the volume of one of several replicas.
+	MayExpire bool `json:",omitempty"`
 	// Users are the containers that mount the volume, running or not.
 	Users []User `json:",omitempty"`
 	// Copy is the complete standby copy, nil if there is none.
@@ -122,6 +128,6 @@ type Activation struct {
 	ID, Volume string
 	// FromCopy takes the standby copy, which is then used up, in place of what Finish has brought.
 	FromCopy bool `json:",omitempty"`
-	// Replace allows to delete data that the volume has. Set it only if that data is outdated.
+	// Replace allows the volume to have data. That is set aside if it may have writes of its own.
 	Replace bool `json:",omitempty"`
 }

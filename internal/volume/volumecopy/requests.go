@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // This file defines the protocol with which the leader moves, copies, exports and imports volumes. The leader opens a
@@ -23,6 +25,8 @@ const (
 	OpDiscard    Op = "discard"     // cancels a transfer on its target, and deletes the staged files
 	OpRemove     Op = "remove"      // deletes the Docker volume
 	OpRemoveCopy Op = "remove-copy" // deletes the standby copy
+	OpExpiring   Op = "expiring"    // lists the unused volumes that may expire
+	OpExpire     Op = "expire"      // like OpRemove for one of those, unless it was used
 )
 
 // Operations of conversations. The first of each group below opens a conversation, and the others are its steps. A
@@ -52,6 +56,8 @@ type Request struct {
 	// Volumes lists the volumes that OpCapture reads during one pause of their containers. Each needs an open OpSource
 	// conversation with the same transfer ID. For OpExport, see [Export.With].
 	Volumes []string `json:",omitempty"`
+	// For OpExpiring, Volumes has those that replicas need, and Adopted those that have become named volumes.
+	Adopted []string `json:",omitempty"`
 	// Standby is set if the request is for making or exporting a standby copy.
 	Standby bool `json:"Spare,omitempty"`
 	// Synchronized makes an export wait at each [Stage] for the exports on other nodes. For Retry, see [Link.Continue].
@@ -76,11 +82,12 @@ type Response struct {
 	Progress *Progress `json:",omitempty"`
 	Refusal  *Refusal  `json:",omitempty"`
 	// Error is a transient failure: unlike after a Refusal, a retry may succeed.
-	Error     string   `json:",omitempty"`
-	Info      Info     `json:",omitzero"`
-	Result    Result   `json:",omitzero"`
-	Activated bool     `json:",omitempty"`
-	Barrier   *Barrier `json:",omitempty"`
+	Error     string               `json:",omitempty"`
+	Info      Info                 `json:",omitzero"`
+	Result    Result               `json:",omitzero"`
+	Activated bool                 `json:",omitempty"`
+	Barrier   *Barrier             `json:",omitempty"`
+	Expiring  replicadata.Expiring `json:",omitzero"`
 	// DirectoryGone reports whether the volume's host directory is gone after [Client.RemoveOutdated].
 	DirectoryGone bool `json:",omitempty"`
 }

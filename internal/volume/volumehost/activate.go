@@ -15,6 +15,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
@@ -32,12 +34,14 @@ type activation struct {
 	ID    string
 	Slot  stagingDir
 	Inode uint64
-	// Origin is what the volume inherits.
-	Origin string `json:",omitempty"`
+	// Origin, Ancestors and MayExpire are what the volume inherits.
+	Origin    string                 `json:",omitempty"`
+	Ancestors []treecopy.Fingerprint `json:",omitempty"`
+	MayExpire bool                   `json:",omitempty"`
 	// Directory is the host path that the files are for, or empty. File is the name of its staged file, if it is one.
 	Directory, File string `json:",omitempty"`
-	// Kept is where the path's files go, if they must not be deleted.
-	Kept string `json:",omitempty"`
+	// Kept is where the path's files go, if they must not be deleted. KeptVolume is the same for other volumes.
+	Kept, KeptVolume string `json:",omitempty"`
 	// Fills says that the staged files move into Directory one by one. That is never undone.
 	Fills bool `json:",omitempty"`
 	// Created says that the engine had no such volume before.
@@ -88,7 +92,7 @@ func (c *conversation) checkEmpty(dir string) error {
 	return err
 }
 
-// activate makes a complete staging directory the volume. What the volume had is left in its stead, as garbage.
+// activate makes a complete staging directory the volume. What it had is set aside, or left as garbage.
 func (c *conversation) activate() error {
 	if c.place.activated(c.req.ID) {
 		return nil
@@ -139,6 +143,7 @@ func (c *conversation) planActivation(v volume, s stagingDir, r record) (a activ
 		return a, err
 	}
 	a = activation{ID: c.req.ID, Slot: s, Origin: r.Origin, Directory: v.host.Path, Created: !v.exists}
+	a.Ancestors, a.MayExpire = r.Ancestors, r.MayExpire
 	if r.Import && v.exists {
 		a.Origin, _ = c.place.origin(v) // without it, standby copies are renewed only with --force
 	}
@@ -147,6 +152,10 @@ func (c *conversation) planActivation(v volume, s stagingDir, r record) (a activ
 	}
 	if isTaken && !c.mayDelete(v, r) {
 		a.Kept = v.host.KeptAs(time.Now().UTC().Format("20060102-150405.000"))
+	}
+	hasData := v.host.Path == "" && v.exists && !isVacant(v.dir) && !c.wasDisposable
+	if hasData && !c.mayDelete(v, r) {
+		a.KeptVolume = replicadata.PreviousName(v.name, a.ID)
 	}
 	if v.host.File {
 		if a.File, err = onlyFile(c.place.dir(s), v.host); err != nil {
@@ -248,6 +257,16 @@ func (h *Host) settle(ctx context.Context, p place) error {
 				return err
 			}
 			if err := p.inherit(v.dir, a.Origin); err != nil {
+				return err
+			}
+			if home := filepath.Dir(v.mountpoint); a.MayExpire {
+				replicastore.LetExpire(home)
+			} else if err := replicastore.KeepForever(home); err != nil {
+				return err
+			}
+		}
+		if a.KeptVolume != "" {
+			if err := h.setAside(ctx, p, a, v); err != nil {
 				return err
 			}
 		}

@@ -244,7 +244,7 @@ func (c *conversation) mayReplace(v volume) bool {
 		isForcedImport := c.req.Op == volumecopy.OpImport && c.req.Replace
 		return c.place.ownsDirectory(v) || isForcedImport
 	}
-	_, arrived := c.place.arrivalAt(v.dir) // a canceled move leaves its files without a volume
+	arrived := c.place.hasArrivedAt(v.dir) // a canceled move leaves its files without a volume
 	return v.exists || c.req.Replace || arrived
 }
 

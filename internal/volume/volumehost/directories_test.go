@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
@@ -43,18 +44,20 @@ func (w directoryWorld) bind(name, dir string) {
 }
 
 // stage leaves b stopped, with a complete copy whose file contains the id.
-func (w directoryWorld) stage(id string) {
+func (w directoryWorld) stage(id string, ancestors ...treecopy.Fingerprint) {
 	w.b.stop()
 	p := w.b.place
 	must(w.T, p.clear(incoming))
 	must(w.T, p.stageIn(existingParent(w.dir)))
 	w.fill(p.dir(incoming), id)
-	must(w.T, p.write(incoming.file(),
-		record{Copy: volumecopy.Copy{ID: id, Origin: "a"}, Labels: createdLabels, Directory: w.dir, Whole: true}))
+	must(w.T, p.write(incoming.file(), record{
+		Copy: volumecopy.Copy{ID: id, Origin: "a"}, Labels: createdLabels, Directory: w.dir, Whole: true,
+		Ancestors: ancestors,
+	}))
 }
 
-func (w directoryWorld) arrive(id string, replace bool) error {
-	w.stage(id)
+func (w directoryWorld) arrive(id string, replace bool, ancestors ...treecopy.Fingerprint) error {
+	w.stage(id, ancestors...)
 	w.b.restart()
 	return w.activate(id, replace)
 }
@@ -83,7 +86,7 @@ func TestDirectoryReplacesOutdatedData(t *testing.T) {
 	w := newDirectoryWorld(t)
 	must(t, w.arrive("1", false))
 	w.expect(w.dir, files{"f": "1"})
-	must(t, w.arrive("2", true))
+	must(t, w.arrive("2", true, treecopy.FingerprintOf(t.Context(), w.dir)))
 	w.refused(w.arrive("3", false), volumecopy.HasData)
 	must(t, errOf(w.Discard(t.Context(), "b", "db", "3")))
 	w.expect(w.root, files{"srv/app/f": "2"})
@@ -92,6 +95,17 @@ func TestDirectoryReplacesOutdatedData(t *testing.T) {
 	must(t, w.arrive("4", true))
 	must(t, w.Remove(t.Context(), "b", "db"))
 	w.expect(w.dir, files{"f": "4"})
+}
+
+func TestDirectoryWithWritesOfItsOwnIsSetAside(t *testing.T) {
+	w := newDirectoryWorld(t)
+	must(t, w.arrive("1", false))
+	must(t, w.arrive("2", true))
+	kept, _ := filepath.Glob(w.dir + ".replaced-*")
+	if len(kept) != 1 {
+		t.Fatalf("kept %q", kept)
+	}
+	w.expect(kept[0], files{"f": "1"})
 }
 
 func TestDirectoryKeepsOtherFiles(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/diskspace"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
@@ -34,12 +35,15 @@ type Host struct {
 	RemoveContainer func(ctx context.Context, id string) error
 	// Disposable reports whether a volume counts as empty, because it has only an image's files. It may be nil.
 	Disposable func(ctx context.Context, volume string) bool
+	// Space measures the disk of the volumes that may expire.
+	Space func(dir string) (diskspace.Space, error)
 
 	engine       docker.CopyEngine
 	log          *slog.Logger
 	pauser       *pauser
 	claims       claims
 	ends         ends
+	idle         idleTimes
 	needsCleanup chan struct{}
 	hostData     atomic.Pointer[[]cluster.HostData]
 	registerDue  wakeup.Signal
@@ -50,6 +54,7 @@ func New(engine docker.CopyEngine, stateDir string, log *slog.Logger) *Host {
 	return &Host{
 		Filled: func(string) {}, RemoveContainer: engine.Remove, registerDue: wakeup.New(),
 		engine: engine, log: log, pauser: newPauser(engine, stateDir, log), needsCleanup: wakeup.New(),
+		Space: diskspace.Of, idle: idleTimes{byHome: map[string]*idleTime{}},
 	}
 }
 
@@ -93,7 +98,7 @@ var volumeName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$`)
 
 func (c *conversation) serve() (a volumecopy.Response, err error) {
 	op := c.req.Op
-	if !volumeName.MatchString(c.req.Volume) {
+	if op != volumecopy.OpExpiring && !volumeName.MatchString(c.req.Volume) {
 		return a, volumecopy.Refuse(volumecopy.NoVolume, "%q is not a valid volume name: use two or more letters, "+
 			"digits, '_', '.' and '-', and begin with a letter or digit", c.req.Volume)
 	}
@@ -108,7 +113,7 @@ func (c *conversation) serve() (a volumecopy.Response, err error) {
 	case volumecopy.OpInspect:
 		a.Info, err = c.inspect()
 		return a, err
-	case volumecopy.OpRemove:
+	case volumecopy.OpRemove, volumecopy.OpExpire:
 		err = c.withExclusiveLock(func() error { return c.remove(&a) })
 		return a, err
 	case volumecopy.OpRemoveCopy:
@@ -121,6 +126,9 @@ func (c *conversation) serve() (a volumecopy.Response, err error) {
 		return a, volumecopy.Refuse(volumecopy.Unsupported, "%s", c.disk.unsupported)
 	}
 	switch op {
+	case volumecopy.OpExpiring:
+		a.Expiring, err = c.listExpiring()
+		return a, err
 	case volumecopy.OpActivate:
 		return a, c.withExclusiveLock(c.activate)
 	case volumecopy.OpSource:

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -25,38 +24,15 @@ const (
 	lostAndFound = "lost+found"
 )
 
-// arrival identifies what the last activation has put at a host path. Left is when a move began its last pass over it.
-type arrival struct {
-	Identity string
-	Left     time.Time `json:",omitzero"`
-}
+// arrival identifies what the last activation has put at a host path.
+type arrival struct{ Identity string }
 
-// arrivalAt reports whether an activation, rather than the user, has made what is at the path.
-func (p place) arrivalAt(path string) (a arrival, ok bool) {
+// hasArrivedAt reports whether an activation, rather than the user, has made what is at the path.
+func (p place) hasArrivedAt(path string) bool {
+	var a arrival
 	found, _ := p.read(arrivalFile, &a)
 	now, err := identity(path)
-	return a, found && err == nil && a.Identity == now && !isLink(path)
-}
-
-// mayDelete reports whether the files at a host path are only miniswarm's copy of data that is being replaced. Keeping
-// those too would leave one more copy with every move.
-func (c *conversation) mayDelete(v volume, r record) bool {
-	if v.host.Created {
-		return c.place.ownsDirectory(v)
-	}
-	a, arrived := c.place.arrivalAt(v.dir)
-	isMove := !r.Import && !c.req.FromCopy
-	return arrived && isMove && !changedSince(v.dir, a.Left)
-}
-
-func changedSince(root string, since time.Time) bool {
-	return filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
-		var st unix.Stat_t
-		if unix.Lstat(path, &st) != nil || !time.Unix(st.Ctim.Unix()).Before(since) {
-			return errors.New("changed")
-		}
-		return err
-	}) != nil
+	return found && err == nil && a.Identity == now && !isLink(path)
 }
 
 // onlyFile returns the name of the file in the staged copy of a single file.

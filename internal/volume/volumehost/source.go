@@ -2,10 +2,12 @@ package volumehost
 
 import (
 	"io"
+	"path/filepath"
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
@@ -40,10 +42,8 @@ func (c *conversation) serveSource() error {
 		if safefile.MkdirAll(string(c.place), 0o700) == nil {
 			_ = c.place.inherit(dir, info.Origin)
 		}
-		if a, arrived := c.place.arrivalAt(v.dir); arrived && c.req.Unused {
-			_ = c.place.write(arrivalFile, arrival{a.Identity, time.Now()})
-		}
 	}
+	info.Ancestors = c.place.ancestors(info.Origin)
 	var watch *writeWatch
 	if c.req.Unused { // the service waits, so nothing is measured
 		if watch, err = c.watchWrites(c.ctx, volumecopy.InUse, v); err != nil {
@@ -53,6 +53,8 @@ func (c *conversation) serveSource() error {
 		if err := c.checkUnused(c.ctx, v); err != nil {
 			return err
 		}
+		info.Ancestors = append(info.Ancestors, treecopy.FingerprintOf(c.ctx, dir))
+		info.MayExpire = replicastore.MayExpire(filepath.Dir(v.mountpoint))
 	} else {
 		size, err := treecopy.Measure(c.ctx, dir)
 		if err != nil {

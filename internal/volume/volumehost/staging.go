@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
@@ -57,6 +58,9 @@ type record struct {
 	// Host is the path that the files are for, if any. A record of 0.7 has only Directory.
 	Host      volumecopy.HostPath `json:",omitzero"`
 	Directory string              `json:",omitempty"`
+	// Ancestors and MayExpire are those of the source, see [volumecopy.Info].
+	Ancestors []treecopy.Fingerprint `json:",omitempty"`
+	MayExpire bool                   `json:",omitempty"`
 	// Whole says that the files are verified and durable.
 	Whole bool
 	// Import says that the staging directory is of no use after its conversation.

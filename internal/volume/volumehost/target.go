@@ -70,6 +70,7 @@ func (c *conversation) serveTarget() (err error) {
 			req.Copy.Origin = c.req.Source.Origin
 			r := record{Copy: req.Copy, Labels: c.req.Source.Labels, Whole: true}
 			r.Host, r.Directory = c.hostPath(c.req.Volume), c.req.Directory
+			r.Ancestors, r.MayExpire = c.req.Source.Ancestors, c.req.Source.MayExpire
 			return a, c.commit(r, renews)
 		}
 		return a, errUnknownRequest

@@ -257,6 +257,11 @@ func (c *conversation) remove(a *volumecopy.Response) error {
 	if err := v.deletable(); err != nil {
 		return err
 	}
+	if c.req.Op == volumecopy.OpExpire {
+		if err := c.checkStillUnused(v); err != nil {
+			return err
+		}
+	}
 	users, err := c.users(c.ctx, v)
 	if err != nil {
 		return err

@@ -80,7 +80,7 @@ type Entry struct {
 	Transfer *Transfer `json:",omitempty"`
 	// LeftBehind is set instead of MovedTo for an anonymous volume or writable file that no replica uses any more.
 	LeftBehind bool `json:",omitempty"`
-	// Expires is when an outdated entry is deleted, zero for never.
+	// Expires is when an outdated entry is deleted. It is zero for never, and until the leader has asked the node.
 	Expires time.Time `json:",omitzero"`
 
 	// The node tells the rest if it is asked, see [List.Complete].
@@ -198,8 +198,8 @@ func entriesOf(snap *cluster.Snapshot, name string, nodes []string, now time.Tim
 		if e.State == Current && replicadata.IsLeftBehind(snap, name, node) {
 			e.State, e.LeftBehind = Outdated, true
 		}
-		if e.State == Outdated {
-			e.Expires = replicadata.Expiry(snap, name, node, now)
+		if e.State == Outdated && !replicadata.IsAdopted(snap, name) {
+			e.Expires = v.Expires[node]
 		}
 		e.Gone = e.State == Current && snap.VolumeMissing(name, node)
 		entries = append(entries, e)

@@ -126,7 +126,7 @@ func stopsWaiting(snap *cluster.Snapshot, old, s *cluster.Service) []string {
 	for t := range snap.TasksOfService(s.ID) {
 		if t.Wanted() && waitsOnlyForReplicaVolumes(snap, old, t) {
 			return []string{fmt.Sprintf("%s no longer waits for node %s: it can start empty, and leave its data behind as "+
-				"the outdated volume %s, which may expire after 7 days; %s", replicaName(s, t.Slot),
+				"the outdated volume %s; %s", replicaName(s, t.Slot),
 				nodeName(snap, replicadata.NodeOf(snap, t)), list(writtenNames(t)), howToReturn)}
 		}
 	}
@@ -144,8 +144,8 @@ func scaledDown(snap *cluster.Snapshot, old, s *cluster.Service) []string {
 	}
 	for t := range snap.TasksOfService(s.ID) {
 		if t.Wanted() && len(writtenNames(t)) > 0 {
-			return []string{fmt.Sprintf("what the removed replicas of %s wrote to %s stays in outdated volumes, and "+
-				"is deleted after 7 days; %s", s.Spec.Name, t.Labels[replicadata.LabelWritten], howToReturn)}
+			return []string{fmt.Sprintf("what the removed replicas of %s wrote to %s stays in outdated volumes (%s); %s",
+				s.Spec.Name, t.Labels[replicadata.LabelWritten], replicadata.HowLongKept, howToReturn)}
 		}
 	}
 	return nil

@@ -21,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -266,6 +267,9 @@ func (t *Tracker) replace(all []*volume.Volume, users map[string][]container.Sum
 	rank := func(v *volume.Volume) (used, known int, size int64) {
 		if e := t.volumes[v.Name]; e != nil {
 			known, size = 1, e.size
+		}
+		if replicadata.IsPrevious(v.Name) { // frequent releases must not hide the volumes that services look for
+			known -= 2
 		}
 		return min(len(users[v.Name]), 1), known, size
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
@@ -27,6 +28,8 @@ type Nodes interface {
 	Activate(ctx context.Context, node string, a volumecopy.Activation) error
 	Discard(ctx context.Context, node, volume, id string) (activated bool, err error)
 	RemoveOutdated(ctx context.Context, node, volume string) (directoryGone bool, err error)
+	Expiring(ctx context.Context, node string, needed, adopted []string) (replicadata.Expiring, error)
+	Expire(ctx context.Context, node, volume string) error
 	RemoveCopy(ctx context.Context, node, volume string) error
 	PullImage(ctx context.Context, node string, image volumecopy.Image) error
 }

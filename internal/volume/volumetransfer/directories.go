@@ -85,11 +85,11 @@ func (p *preflight) notePath(path volumecopy.HostPath, to string, kind cluster.T
 	switch {
 	case staysInPlace || !v.OutdatedOn(to):
 		p.notef("Volume %s is the %s, which has the same path on %s.", path.Volume, path, p.name(to))
-	case path.Created:
+	case path.Created && !p.setsAside(to):
 		p.notef("Volume %s is the %s. The move replaces its outdated files on %s.", path.Volume, path, p.name(to))
 	default:
-		p.notef("Volume %s is the %s. If you created or changed the outdated one on %s, it is kept as %s.",
-			path.Volume, path, p.name(to), path.KeptAs("TIME"))
+		p.notef("Volume %s is the %s. If you created the outdated one on %s, or it may have writes of its own, it is "+
+			"kept as %s.", path.Volume, path, p.name(to), path.KeptAs("TIME"))
 	}
 }
 

@@ -1,24 +1,26 @@
 package volumetransfer
 
 import (
-	"cmp"
 	"context"
-	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
-	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 )
 
-// This file deletes the outdated replica volumes (anonymous volumes and writable files) of removed services, and of
-// services with several replicas, once they have expired. No other volume is ever deleted unasked.
+// This file applies the rule of [replicadata.Expiring] to each node.
+
+// featureSetAside is in the nodes that set replaced data aside, and count how long it is unused.
+var featureSetAside = cluster.Feature{Level: 8, Name: "setting data aside"}
 
 const (
 	expiryInterval = 20 * time.Second
-	removalTimeout = 10 * time.Minute
+	expiryTimeout  = 5 * time.Minute
+	// earlyExpiryShown is how long an early deletion counts as a problem.
+	earlyExpiryShown = 24 * time.Hour
 )
 
 // expire runs until ctx ends. Whatever fails is tried again in the next round.
@@ -38,36 +40,98 @@ func (c *Carrier) expireOnce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	now := c.cfg.Now()
-	changes, expired := planExpiry(snap, now)
-	if len(changes) > 0 {
-		if _, err := c.cfg.Store.Propose(ctx, &cluster.Txn{Time: now, Changes: changes}); err != nil {
-			return err
-		}
+	byNode := make(map[string]*nodeExpiry)
+	var calls sync.WaitGroup
+	for n := range snap.Nodes() {
+		result := &nodeExpiry{}
+		byNode[n.ID] = result
+		calls.Go(func() { result.unused, result.err = c.expireOn(ctx, snap, n) })
 	}
-	for _, e := range expired {
-		err = cmp.Or(c.removeExpired(ctx, e), err)
+	calls.Wait()
+	now := c.cfg.Now()
+	if changes := recordExpiries(snap, byNode, now); len(changes) > 0 {
+		_, err = c.cfg.Store.Propose(ctx, &cluster.Txn{Time: now, Changes: changes})
 	}
 	return err
 }
 
-func (c *Carrier) removeExpired(ctx context.Context, e volumelist.Entry) error {
-	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+// nodeExpiry is the result of [Carrier.expireOn].
+type nodeExpiry struct {
+	unused []replicadata.Unused
+	err    error
+}
+
+// expireOn deletes a node's expired volumes. It returns all that were expiring.
+func (c *Carrier) expireOn(ctx context.Context, snap *cluster.Snapshot, n *cluster.Node) ([]replicadata.Unused, error) {
+	var needed, adopted, unneeded []string
+	for _, v := range n.Volumes() {
+		switch _, isReplicaVolume := replicadata.Parse(v.Name); {
+		case !isReplicaVolume:
+		case replicadata.IsAdopted(snap, v.Name):
+			adopted = append(adopted, v.Name)
+		case isUnneeded(snap, v.Name, n.ID):
+			unneeded = append(unneeded, v.Name)
+		default:
+			needed = append(needed, v.Name)
+		}
+	}
+	if len(needed)+len(adopted)+len(unneeded) == 0 || n.FeatureLevel() < featureSetAside.Level {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, expiryTimeout)
 	defer cancel()
-	// A name alone does not prove that miniswarm has created the volume.
-	info, err := c.cfg.Nodes.Inspect(ctx, e.NodeID, e.Name)
-	if err != nil || info.Labels[replicadata.LabelTarget] == "" {
+	e, err := c.cfg.Nodes.Expiring(ctx, n.ID, needed, adopted)
+	if err != nil {
+		return nil, err
+	}
+	e.Volumes = slices.DeleteFunc(e.Volumes, func(v replicadata.Unused) bool { return !isUnneeded(snap, v.Name, n.ID) })
+	for _, v := range e.Expired() {
+		if err := c.deleteExpired(ctx, n.ID, v); err != nil {
+			c.cfg.Logger.Debug("cannot delete expired volume", "volume", v.Name, "node", n.ID, "err", err)
+		}
+	}
+	return e.Volumes, nil
+}
+
+// isUnneeded reports whether no replica and no transfer will use a node's replica volume again.
+func isUnneeded(snap *cluster.Snapshot, name, node string) bool {
+	v := snap.Volume(name)
+	if v != nil && v.Transfer != nil || replicadata.IsAdopted(snap, name) {
+		return false
+	}
+	return v.OutdatedOn(node) || replicadata.IsLeftBehind(snap, name, node)
+}
+
+func (c *Carrier) deleteExpired(ctx context.Context, node string, v replicadata.Unused) error {
+	snap, err := c.cfg.Store.Read(ctx) // the calls so far may have taken long
+	if err != nil || !isUnneeded(snap, v.Name, node) {
 		return err
 	}
-	_, expired := planExpiry(c.cfg.Store.Snapshot(), c.cfg.Now()) // the calls so far may have taken long
-	if !slices.ContainsFunc(expired, func(o volumelist.Entry) bool { return o.Name == e.Name && o.NodeID == e.NodeID }) {
-		return nil
-	}
-	if _, err := c.cfg.Nodes.RemoveOutdated(ctx, e.NodeID, e.Name); err != nil { // the node refuses one that is in use
+	if err := c.cfg.Nodes.Expire(ctx, node, v.Name); err != nil {
 		return err
 	}
-	c.cfg.Logger.Info("deleted expired volume", "volume", e.Name, "node", e.Node)
+	c.cfg.Logger.Info("deleted expired volume", "volume", v.Name, "node", node, "unused", v.For.Round(time.Second))
+	if v.For < replicadata.Retention {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.early = append(c.early[max(0, len(c.early)-cluster.MaxNodeVolumes):], EarlyExpiry{node, v, c.cfg.Now()})
+	}
 	return nil
+}
+
+// EarlyExpiry is a volume that was deleted because its node's disk was nearly full.
+type EarlyExpiry struct {
+	Node string
+	replicadata.Unused
+	at time.Time
+}
+
+// EarlyExpiries returns the recent ones of this manager.
+func (c *Carrier) EarlyExpiries() []EarlyExpiry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.early = slices.DeleteFunc(c.early, func(e EarlyExpiry) bool { return c.cfg.Now().Sub(e.at) > earlyExpiryShown })
+	return slices.Clone(c.early)
 }
 
 // replicaVolumes returns the ordered names of the replica volumes that nodes report, or that have a record.
@@ -85,93 +149,4 @@ func replicaVolumes(snap *cluster.Snapshot) (names []string) {
 		_, ok := replicadata.Parse(name)
 		return !ok
 	})
-}
-
-// planExpiry returns the changes that keep the times of expiry up to date, and the volumes to delete now.
-func planExpiry(snap *cluster.Snapshot, now time.Time) (changes []cluster.Change, expired []volumelist.Entry) {
-	names := replicaVolumes(snap)
-	if len(names) == 0 || snap.CheckFeature(cluster.FeatureAllData) != nil {
-		return nil, nil
-	}
-	entries := volumelist.Of(snap, now, names...).Volumes
-	byName := make(map[string][]volumelist.Entry)
-	for _, e := range entries {
-		byName[e.Name] = append(byName[e.Name], e)
-	}
-	for _, name := range names {
-		changes = append(changes, recordExpiry(snap, name, byName[name])...)
-	}
-	bySlot := make(map[replicadata.Owner][]volumelist.Entry)
-	for _, e := range entries {
-		v := snap.Volume(e.Name)
-		isRecorded := v != nil && !v.Expires[e.NodeID].IsZero()
-		if e.Expires.IsZero() || !isRecorded || v.Transfer != nil {
-			continue
-		}
-		owner, _ := replicadata.Parse(e.Name)
-		slot := replicadata.Owner{Service: owner.Service, Slot: owner.Slot, Path: owner.Path}
-		if owner.Slot == 0 {
-			slot.Service += "." + e.NodeID // the slots of a global service are its nodes
-		}
-		bySlot[slot] = append(bySlot[slot], e)
-	}
-	for _, slot := range bySlot {
-		for _, e := range slot {
-			if isDue := !now.Before(e.Expires) || isDisplaced(e, slot); isDue && e.Doubt == "" {
-				expired = append(expired, e)
-			}
-		}
-	}
-	return changes, expired
-}
-
-// isDisplaced reports whether enough later volumes of its slot and path make an entry expire early. Those that became
-// outdated together count as one. The largest stays: a few fresh starts must not push out the only real data.
-func isDisplaced(e volumelist.Entry, slot []volumelist.Entry) bool {
-	later, isLargest := make(map[int64]bool), true
-	for _, o := range slot {
-		isLater := o.Expires.After(e.Expires)
-		if isLater {
-			later[o.Expires.Unix()] = true
-		}
-		if o.Size > e.Size || o.Size == e.Size && isLater {
-			isLargest = false
-		}
-	}
-	return len(later) >= replicadata.MaxExpiring && !isLargest
-}
-
-// recordExpiry returns the change of one name's record, if it needs any.
-func recordExpiry(snap *cluster.Snapshot, name string, entries []volumelist.Entry) []cluster.Change {
-	stored := snap.Volume(name)
-	was := cmp.Or(stored, &cluster.Volume{Name: name})
-	if was.Transfer != nil {
-		return nil
-	}
-	v := editable(was)
-	v.Adopted, v.Expires = replicadata.IsAdopted(snap, name), nil
-	isGone := len(v.Leftovers) == 0
-	for _, e := range entries {
-		if e.LeftBehind && (e.Doubt == volumelist.Missing || e.Doubt == volumelist.NodeRemoved) {
-			continue
-		}
-		isGone = false
-		_, isRecorded := was.Expires[e.NodeID]
-		awaitsNode := !isRecorded && !e.Expires.IsZero() && e.Doubt != "" // the days count from when it is in reach
-		if e.State == volumelist.Outdated && !awaitsNode {
-			if v.Expires == nil {
-				v.Expires = make(map[string]time.Time)
-			}
-			v.Expires[e.NodeID] = e.Expires
-		}
-	}
-	switch {
-	case isGone && stored != nil:
-		return []cluster.Change{cluster.RemoveSeen(stored)}
-	case v.Adopted == was.Adopted && maps.EqualFunc(v.Expires, was.Expires, time.Time.Equal):
-		return nil
-	case stored == nil:
-		return []cluster.Change{cluster.CreateOf(v)}
-	}
-	return []cluster.Change{cluster.UpdateOf(v)}
 }

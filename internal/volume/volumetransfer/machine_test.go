@@ -30,6 +30,8 @@ type machine struct {
 	standbys      map[string]standby
 	// ended has the transfers that were activated (true) or discarded.
 	ended map[staging]bool
+	// lastUse has the volumes that may expire.
+	lastUse map[string]time.Time
 }
 
 type staging struct{ id, volume string }
@@ -47,7 +49,7 @@ type standby struct {
 func newMachine() *machine {
 	return &machine{
 		free: 1 << 30, volumes: map[string]int{}, containers: map[string][]string{}, staged: map[staging]*staged{},
-		standbys: map[string]standby{}, ended: map[staging]bool{},
+		standbys: map[string]standby{}, ended: map[staging]bool{}, lastUse: map[string]time.Time{},
 	}
 }
 
@@ -94,9 +96,6 @@ func (w *world) Inspect(ctx context.Context, node, volume string) (info volumeco
 		m := w.machines[node]
 		data, exists := m.volumes[volume]
 		info = volumecopy.Info{Exists: exists, Empty: data == 0, Bytes: volumeSize, Free: m.free, Users: m.users(volume)}
-		if _, ok := replicadata.Parse(volume); ok {
-			info.Labels = map[string]string{replicadata.LabelTarget: "/data"}
-		}
 		if s, ok := m.standbys[volume]; ok {
 			info.Copy = &s.Copy
 		}
@@ -197,6 +196,28 @@ func (w *world) Discard(ctx context.Context, node, volume, id string) (activated
 
 func (w *world) RemoveOutdated(ctx context.Context, node, volume string) (bool, error) {
 	return false, w.call(ctx, "", []string{node}, func() error { delete(w.machines[node].volumes, volume); return nil })
+}
+
+func (w *world) Expiring(ctx context.Context, node string, _, _ []string) (e replicadata.Expiring, err error) {
+	err = w.call(ctx, "", []string{node}, func() error {
+		m := w.machines[node]
+		e.Free, e.Reserve = m.free, 2*volumeSize
+		for name, at := range m.lastUse {
+			e.Volumes = append(e.Volumes, replicadata.Unused{Name: name, For: time.Since(at), Size: volumeSize})
+		}
+		return nil
+	})
+	return e, err
+}
+
+func (w *world) Expire(ctx context.Context, node, volume string) error {
+	return w.call(ctx, "", []string{node}, func() error {
+		m := w.machines[node]
+		delete(m.volumes, volume)
+		delete(m.lastUse, volume)
+		m.free += volumeSize
+		return nil
+	})
 }
 
 func (w *world) RemoveCopy(ctx context.Context, node, volume string) error {

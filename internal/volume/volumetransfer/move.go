@@ -8,6 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -139,6 +140,9 @@ func (p *preflight) checkMoveTarget(c volumeSet, to string) (free int64, err err
 			return 0, apierror.Conflict("%[1]s has a volume %[2]s of its own; choose another node, or, if its data "+
 				"is not needed, run 'miniswarm volume rm %[2]s --node %[1]s' first", p.name(to), name)
 		}
+		if err := p.checkKeepsLastWrites(name, to); err != nil {
+			return 0, err
+		}
 		if standby := standbyOn(p.snap.Volume(name), to); standby != nil && standby.From == c.from { // the move ends it
 			if err := p.checkStandby(c, name, to); err != nil {
 				return 0, err
@@ -149,6 +153,29 @@ func (p *preflight) checkMoveTarget(c volumeSet, to string) (free int64, err err
 		return 0, err
 	}
 	return p.checkSpace(c, to, cluster.TransferMove)
+}
+
+func (p *preflight) setsAside(node string) bool {
+	return p.snap.Node(node).FeatureLevel() >= featureSetAside.Level
+}
+
+// checkKeepsLastWrites refuses an older node that would delete what a recent failover has left on it.
+func (p *preflight) checkKeepsLastWrites(volume, to string) error {
+	v := p.snap.Volume(volume)
+	if info, _ := p.inspect(to, volume); p.setsAside(to) || !v.OutdatedOn(to) || info.Empty {
+		return nil
+	}
+	for _, t := range slices.Backward(v.Ended) {
+		switch {
+		case t.From != to || t.Error != "":
+		case t.Kind == cluster.TransferMove:
+			return nil
+		case t.Kind == cluster.TransferRestore:
+			return apierror.Conflict("miniswarm on %s would delete what was written to volume %s before the failover; "+
+				"upgrade it to %s or later", p.name(to), volume, featureSetAside.Level.MinVersion())
+		}
+	}
+	return nil
 }
 
 // occupied reports whether the node has current data under the name, or a replica that is about to write some.
@@ -192,13 +219,16 @@ func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string,
 				"run 'miniswarm volume copy %[1]s NODE'.",
 				name, p.name(to), schedule)
 		}
-		replaces := kind == cluster.TransferMove && p.snap.Volume(name).OutdatedOn(to)
+		isInPlace := kind == cluster.TransferRestore && standbyOn(p.snap.Volume(name), to) == nil
+		replaces := !isInPlace && p.snap.Volume(name).OutdatedOn(to)
 		switch path, isHostData := volumecopy.FindHostPath(p.snap, name); {
 		case isHostData:
 			p.notePath(path, to, kind)
+		case replaces && p.setsAside(to):
+			p.notef("If the outdated data of %s on %s may have writes of its own, it is kept as volume %s.",
+				name, p.name(to), replicadata.PreviousName(name, "ID"))
 		case replaces:
-			p.notef("The move replaces the outdated data of %s on %s. To keep that, first run "+
-				"'miniswarm volume export %[1]s --node %[2]s -o FILE'.", name, p.name(to))
+			p.notef("The move replaces the outdated data of %s on %s.", name, p.name(to))
 		}
 	}
 	for _, u := range c.users {

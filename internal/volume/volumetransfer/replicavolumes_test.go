@@ -51,7 +51,7 @@ func withRedis(t *testing.T, waits, written bool, test func(w *world, volume str
 	inWorld(t, nil, func(w *world) {
 		for id := range w.machines {
 			w.editNode(id, func(n *cluster.Node) {
-				n.Description = cluster.WithFeatureLevel(n.Description, cluster.FeatureAllData.Level)
+				n.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
 			})
 		}
 		w.do(func() {
@@ -112,11 +112,16 @@ func scaledTo(n uint64) func(*swarm.ServiceSpec) {
 
 func forced(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }
 
-// expiredAfter lets the leader record the outdated volumes, and returns how many it would delete after that time.
-func (w *world) expiredAfter(d time.Duration) int {
-	time.Sleep(2 * expiryInterval)
-	_, expired := planExpiry(w.Snapshot(), time.Now().Add(d))
-	return len(expired)
+// ageBy adds to the time for which volumes have been unused, and lets the leader act.
+func (w *world) ageBy(d time.Duration) {
+	w.do(func() {
+		for _, m := range w.machines {
+			for name, at := range m.lastUse {
+				m.lastUse[name] = at.Add(-d)
+			}
+		}
+	})
+	time.Sleep(3 * expiryInterval)
 }
 
 func TestASingleReplicaWaitsUntilItIsForced(t *testing.T) {
@@ -134,9 +139,9 @@ func TestASingleReplicaWaitsUntilItIsForced(t *testing.T) {
 		w.do(w.revive)
 		w.expectVolumes("current on c", "outdated on b")
 		time.Sleep(2 * expiryInterval)
-		if w.updateRedis(scaledTo(2)); w.expiredAfter(10*replicadata.Retention) != 0 {
-			w.t.Error("the data of a single replica expires")
-		}
+		w.updateRedis(scaledTo(2))
+		w.ageBy(10 * replicadata.Retention)
+		w.expectVolumes("current on b", "current on c", "outdated on b")
 	})
 }
 
@@ -206,29 +211,38 @@ func TestARollbackReturnsToTheAnonymousVolume(t *testing.T) {
 }
 
 func TestTheDataOfRemovedReplicasExpires(t *testing.T) {
-	withRedis(t, true, true, func(w *world, first string) {
-		for i := range replicadata.MaxExpiring + 2 {
+	withRedis(t, true, true, func(w *world, _ string) {
+		var left []string
+		for i := range 4 {
 			w.updateRedis(scaledTo(2))
-			w.await("a new volume", time.Minute, func() bool { return len(w.listed()) == min(i, replicadata.MaxExpiring)+2 })
+			w.await("a new volume", time.Minute, func() bool { return len(w.listed()) == i+2 })
+			for _, e := range w.listed() {
+				if e.Node == "c" && !slices.Contains(left, e.Name) {
+					left = append(left, e.Name)
+				}
+			}
 			w.updateRedis(scaledTo(1))
 			w.expectOn("redis", "b")
 			time.Sleep(3 * expiryInterval)
 		}
-		w.expectVolumes("current on b", "expiring on c", "expiring on c", "expiring on c")
+		w.create("heir", left[3:], nil)
+		w.expectOn("heir", "c")
 		w.do(func() { w.must(cluster.RemoveOf(w.state.Snapshot().Service("redis"))) })
-		if early, due := w.expiredAfter(replicadata.Retention-time.Hour), w.expiredAfter(replicadata.Retention); early != 0 ||
-			due != 4 {
-			w.t.Errorf("%d volumes expire early, and %d in time", early, due)
-		}
-		if n := w.Snapshot().Len(cluster.KindVolume); n != 4 {
-			w.t.Errorf("%d volumes have a record", n)
-		}
-		w.create("heir", []string{first}, nil)
-		w.expectOn("heir", "b")
-		time.Sleep(2 * expiryInterval)
+		w.ageBy(replicadata.Retention - time.Hour)
+		w.expectVolumes("current on c", "expiring on c", "expiring on c", "expiring on c", "outdated on b")
+
 		w.do(func() { w.must(cluster.RemoveOf(w.state.Snapshot().Service("heir"))) })
-		if w.expiredAfter(10*replicadata.Retention) != 3 {
-			w.t.Error("a volume that was mounted by its name expires")
+		w.do(func() { w.machines["b"].free, w.machines["c"].free = 0, volumeSize })
+		w.ageBy(0)
+		w.expectVolumes("current on c", "expiring on c", "expiring on c", "outdated on b")
+
+		w.ageBy(time.Hour)
+		w.expectVolumes("current on c", "outdated on b")
+		if early := w.leader().EarlyExpiries(); len(early) != 1 || early[0].Name != left[0] {
+			w.t.Errorf("the full disk has cost %v, want only %s", early, left[0])
+		}
+		if n := w.Snapshot().Len(cluster.KindVolume); n != 2 {
+			w.t.Errorf("%d volumes have a record", n)
 		}
 	})
 }
@@ -286,29 +300,28 @@ func TestARenamedServiceKeepsItsVolume(t *testing.T) {
 	})
 }
 
-func TestRemovingAServiceDeletesNothingAtOnce(t *testing.T) {
+// 0.8 has stored dates for the data of single replicas too.
+func TestAStoredDateDeletesNothing(t *testing.T) {
 	withRedis(t, true, true, func(w *world, volume string) {
-		for _, node := range []string{"a", "c"} {
-			w.succeed(w.leader().Move(w.t.Context(), volume, request{Node: node}))
-		}
-		w.do(func() { w.machines["c"].volumes[replicadata.PreviousName(volume, "task")] = 1 })
-		time.Sleep(2 * expiryInterval)
-		w.do(func() { w.must(cluster.RemoveOf(w.state.Snapshot().Service("redis"))) })
-		time.Sleep(4 * expiryInterval)
-		w.expectVolumes("expiring on a", "expiring on b", "expiring on c", "expiring on c")
+		w.do(func() {
+			w.must(cluster.RemoveOf(w.state.Snapshot().Service("redis")),
+				cluster.CreateOf(&cluster.Volume{Name: volume, Expires: map[string]time.Time{"b": time.Now()}}))
+		})
+		w.ageBy(replicadata.Retention)
+		w.expectVolumes("outdated on b")
 	})
 }
 
-func TestFreshStartsDoNotDisplaceLargerData(t *testing.T) {
-	var entries []volumelist.Entry
-	for i, size := range []int64{1, 900, 1, 1, 1, 1} {
-		entries = append(entries, volumelist.Entry{Size: size, Expires: time.Unix(int64(i), 0)})
-	}
-	for i, want := range []bool{true, false, true, false, false, false} {
-		if isDisplaced(entries[i], entries) != want {
-			t.Errorf("volume %d: displaced is not %v", i, want)
+func TestAnOldNodeIsNoTargetAfterAFailover(t *testing.T) {
+	inWorld(t, []string{"data"}, func(w *world) {
+		w.succeed(w.leader().Move(w.t.Context(), "data", request{Node: "c"}))
+		w.do(func() { w.mayLose = true })
+		w.succeed(w.leader().Move(w.t.Context(), "data", request{Node: "a", FromCopy: true, Force: true}))
+		_, err := w.leader().Move(w.t.Context(), "data", request{Node: "c"})
+		if !strings.Contains(fmt.Sprint(err), "before the failover; upgrade it") {
+			w.t.Errorf("the move back gives %v", err)
 		}
-	}
+	})
 }
 
 // 0.7 has left the paths on the last tasks of the slots that were scaled away.
@@ -366,7 +379,7 @@ func TestTheLastReplicaKeepsItsSlotAtScaleZero(t *testing.T) {
 		for _, n := range []uint64{1, 0, 1} {
 			w.updateRedis(scaledTo(n))
 			time.Sleep(time.Minute)
-			w.expectVolumes("current on c", "expiring on b")
+			w.expectVolumes("current on c", "outdated on b")
 		}
 	})
 }

@@ -151,7 +151,7 @@ func (p *preflight) beginRestore(c volumeSet, to string, own, force bool) error 
 		case found.inPlace:
 			taken = false
 		case taken && !force:
-			return apierror.Conflict("%[1]s has a volume %[2]s of its own besides the copy; to delete its data, "+
+			return apierror.Conflict("%[1]s has a volume %[2]s of its own besides the copy; to replace its data, "+
 				"add --force; to continue with it, run 'miniswarm volume rm --spare --node %[1]s %[2]s' first",
 				p.name(to), name)
 		case taken:

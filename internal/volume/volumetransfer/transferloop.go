@@ -49,8 +49,9 @@ type Carrier struct {
 	wake   wakeup.Signal
 	copies chan struct{} // has an element for each transfer that makes its first copy
 
-	mu   sync.Mutex
-	work map[workKey]*work // guarded by mu, as are the attempts in it
+	mu    sync.Mutex
+	work  map[workKey]*work // guarded by mu, as are the attempts in it
+	early []EarlyExpiry     // guarded by mu
 }
 
 // workKey names a step of a transfer, or the leftover of a transfer in one volume.

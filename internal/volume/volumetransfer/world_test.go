@@ -264,6 +264,12 @@ func (w *world) runTask(m *machine, t *cluster.Task) swarm.TaskState {
 				w.t.Errorf("%s finds %d in volume %s on %s, but %d was written",
 					t.FullName(), m.volumes[name], name, t.NodeID, w.written[name])
 			}
+			if _, mayExpire := m.lastUse[name]; mayExpire || m.volumes[name] == 0 {
+				m.lastUse[name] = time.Now()
+			}
+			if replicadata.IsOnlyReplica(w.state.Snapshot(), t) {
+				delete(m.lastUse, name)
+			}
 			m.volumes[name]++
 			w.written[name] = m.volumes[name]
 		}

@@ -8,7 +8,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
-	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 	"github.com/miniswarm/miniswarm/node/doctor"
@@ -58,38 +57,6 @@ func FailingOver(snap *cluster.Snapshot) (found []doctor.Finding) {
 			found = append(found, doctor.Bad(volumesCheck, hint, "service %s starts without its data in %s if its "+
 				"node fails, because it was first deployed before miniswarm 0.8", s.Spec.Name, volumes[i].Target))
 		}
-	}
-	return found
-}
-
-// LeftBehind names the volumes that no replica uses any more, and how to return to them.
-func LeftBehind(l *volumelist.List) (found []doctor.Finding) {
-	const howToReturn = "To return to one, declare it in the Compose file with 'name: NAME' and 'external: true', and " +
-		"mount it at its old path. To get its files, run 'miniswarm volume export NAME --node NODE -o FILE'."
-	var kept, routine []volumelist.Entry
-	for _, e := range l.Volumes {
-		switch {
-		case !e.LeftBehind:
-		case e.Expires.IsZero() && !replicadata.IsPrevious(e.Name):
-			kept = append(kept, e)
-		default:
-			routine = append(routine, e)
-		}
-	}
-	text := func(e volumelist.Entry) string {
-		if e.Expires.IsZero() {
-			return fmt.Sprintf("%s on %s (%s)", e.Name, e.Node, e.SizeText())
-		}
-		return fmt.Sprintf("%s on %s (%s, %s)", e.Name, e.Node, e.SizeText(), e.ExpiryText(l.Time))
-	}
-	if len(kept) > 0 {
-		found = append(found, doctor.Bad(volumesCheck,
-			howToReturn+" To delete it, run 'miniswarm volume rm --outdated NAME'.",
-			"replicas no longer use their earlier data, which is in these outdated volumes: %s", someOf(kept, text)))
-	}
-	if len(routine) > 0 {
-		found = append(found, doctor.Note(volumesCheck, "removed or replaced replicas have left outdated volumes: %s. %s",
-			someOf(routine, text), howToReturn))
 	}
 	return found
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
 	"github.com/miniswarm/miniswarm/internal/rollout/converge"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 )
 
@@ -207,7 +208,7 @@ func reportKeptVolumes(rc *recordingCLI, cmd *cobra.Command) {
 
 // keptVolumes returns the lines about the volumes whose last service was removed, "" if there are none.
 func keptVolumes(before, after []volumelist.Entry) (lines string) {
-	var kept, expiring []string
+	var kept, leftBehind []string
 	for _, e := range before {
 		var now volumelist.Entry
 		for _, a := range after {
@@ -216,8 +217,8 @@ func keptVolumes(before, after []volumelist.Entry) (lines string) {
 			}
 		}
 		switch text := e.Name + " on " + e.NodeText(); {
-		case e.Expires.IsZero() && !now.Expires.IsZero():
-			expiring = append(expiring, text)
+		case !e.LeftBehind && now.LeftBehind:
+			leftBehind = append(leftBehind, text)
 		case len(e.Services) > 0 && len(now.Services) == 0:
 			kept = append(kept, text)
 		}
@@ -226,9 +227,9 @@ func keptVolumes(before, after []volumelist.Entry) (lines string) {
 		lines = "Volumes and their data were kept: " + firstFew(kept) +
 			". 'miniswarm volume rm' deletes them, but not the files in host paths.\n"
 	}
-	if len(expiring) > 0 {
-		lines += "Anonymous volumes and uploaded files are deleted in 7 days or after three more removals, and a new " +
-			"deployment starts without them: " + firstFew(expiring) + ". 'miniswarm doctor' says how to keep them.\n"
+	if len(leftBehind) > 0 {
+		lines += "A new deployment starts without these anonymous volumes and uploaded files: " + firstFew(leftBehind) +
+			"; " + replicadata.HowLongKept + ". 'miniswarm doctor' says how to return to them.\n"
 	}
 	return lines
 }

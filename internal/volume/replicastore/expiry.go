@@ -1,0 +1,46 @@
+package replicastore
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+)
+
+// This file marks the volumes that may expire (see [replicadata.Expiring]). Only new data gets the mark, and it is lost
+// for good. So whatever fails or is unknown, the data stays.
+
+// ExpiresFile is the mark. It is in the volume's home, the directory above its files.
+const ExpiresFile = "miniswarm-expires"
+
+// MayExpire reports whether a volume has the mark.
+func MayExpire(home string) bool { return isRegular(filepath.Join(home, ExpiresFile)) }
+
+// LetExpire marks a volume.
+func LetExpire(home string) { _ = os.WriteFile(filepath.Join(home, ExpiresFile), nil, 0o600) }
+
+// KeepForever removes the mark.
+func KeepForever(home string) error {
+	if !MayExpire(home) {
+		return nil
+	}
+	return errors.Join(os.RemoveAll(filepath.Join(home, ExpiresFile)), safefile.SyncDir(home))
+}
+
+// keepSingleReplicas removes the mark from the volumes of replicas that have become their service's only one.
+func (s *Store) keepSingleReplicas() (err error) {
+	for _, v := range s.allVolumes() {
+		if !MayExpire(v.home) {
+			continue
+		}
+		r, _ := readRecord(v.home) // no task starts without it
+		hasItAlone := func(t Task) bool { return t.Alone && replicadata.Name(t.Task, r.Target) == v.name }
+		if slices.ContainsFunc(s.tasksOf(v.replica), hasItAlone) {
+			err = errors.Join(err, KeepForever(v.home))
+		}
+	}
+	return err
+}

@@ -1,0 +1,79 @@
+package replicastore
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+)
+
+func TestOnlyWhatWasAlwaysOneOfSeveralMayExpire(t *testing.T) {
+	several := map[string]string{replicadata.LabelOneOfSeveral: "true"}
+	for name, c := range map[string]struct {
+		first              map[string]string
+		isScaledDown, want bool
+	}{
+		"several": {several, false, true}, "scaled up": {nil, false, false}, "scaled down and up": {several, true, false},
+	} {
+		n := newNode(t, "/data")
+		n.labels = c.first
+		n.start("a", "")
+		n.write(n.data(), "rows=1")
+		n.tasks[0].Alone = c.isScaledDown
+		n.end("a")
+		n.labels, n.tasks = several, nil
+		n.restart()
+		n.start("b", "")
+		if got := MayExpire(filepath.Dir(n.data())); got != c.want {
+			t.Errorf("%s: may expire is %t", name, got)
+		}
+	}
+}
+
+func TestARollbackKeepsTheLateWritesOfTheRelease(t *testing.T) {
+	n := newNode(t, "/data")
+	n.start("a", "")
+	for _, step := range [][2]string{{"a", "b"}, {"b", "c"}} {
+		n.start(step[1], "")
+		n.write(n.beside(originalDir), "dump="+step[0])
+		n.end(step[0])
+	}
+	n.expect(n.previous("b"), "dump=a")
+	n.expect(n.previous("c"), "dump=b")
+	if !MayExpire(filepath.Dir(n.previous("b"))) {
+		t.Error("a replaced version stays forever")
+	}
+}
+
+func TestAFailedSuccessorLeavesOnlyItsOwnWrites(t *testing.T) {
+	for written, want := range map[string]string{"": "", "x.pid=1": "", "job=done": "job=done rows=1 v=2"} {
+		n := newNode(t, "/data")
+		n.start("a", "v=1")
+		n.write(n.data(), "rows=1")
+		n.must(n.ready("b", "v=2"))
+		n.write(n.data(), written)
+		n.end("b")
+		n.expect(n.data(), "rows=1 v=1")
+		n.expect(n.previous("b"), want)
+	}
+}
+
+func TestALateWriteThroughMmapIsSetAside(t *testing.T) {
+	n := newNode(t, "/data")
+	n.start("a", "")
+	n.write(n.data(), "db=0")
+	f, err := os.OpenFile(filepath.Join(n.data(), "db"), os.O_RDWR, 0)
+	n.must(err)
+	defer f.Close()
+	page, err := unix.Mmap(int(f.Fd()), 0, 1, unix.PROT_WRITE, unix.MAP_SHARED)
+	n.must(err)
+	page[0] = '1'
+	n.start("b", "")
+	page[0] = '2' // the page is dirty, so no time changes
+	n.must(unix.Munmap(page))
+	n.end("a")
+	n.expect(n.previous("b"), "db=2")
+}

@@ -1,0 +1,131 @@
+package volumehost
+
+import (
+	"cmp"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+)
+
+// This file counts how long the volumes that may expire have been unused. The leader decides which to delete.
+
+const (
+	// unusedFile is beside a volume's files, and has its [idleTime].
+	unusedFile = "miniswarm-unused"
+	// A restart of the daemon loses up to idleSaveInterval of a count.
+	idleSaveInterval = time.Hour
+)
+
+// idleTime is the count of one volume, which had these Files when it began.
+type idleTime struct {
+	replicadata.Unused
+	Files treecopy.Fingerprint
+
+	counted, saved time.Time
+}
+
+// idleTimes has the counts by the volumes' homes. They continue in memory if the disk is full.
+type idleTimes struct {
+	mu     sync.Mutex
+	byHome map[string]*idleTime
+}
+
+func (c *conversation) listExpiring() (e replicadata.Expiring, err error) {
+	c.idle.mu.Lock()
+	defer c.idle.mu.Unlock()
+	maps.DeleteFunc(c.idle.byHome, func(home string, _ *idleTime) bool { return !replicastore.MayExpire(home) })
+	marks, _ := fs.Glob(os.DirFS(c.disk.volumes), "*/"+replicastore.ExpiresFile) // the pattern is valid
+	if len(marks) == 0 {
+		return e, nil
+	}
+	containers, err := c.engine.AllContainers(c.ctx)
+	if err != nil {
+		return e, err
+	}
+	used := append(mountedVolumes(containers), c.req.Volumes...)
+	for _, mark := range marks {
+		name := filepath.Dir(mark)
+		switch home := filepath.Join(c.disk.volumes, name); {
+		case slices.Contains(c.req.Adopted, name):
+			err = replicastore.KeepForever(home)
+		case slices.Contains(used, name):
+			err = c.idle.reset(home)
+		default:
+			e.Volumes = append(e.Volumes, c.count(home))
+		}
+		if err := cmp.Or(err, c.ctx.Err()); err != nil {
+			return e, err
+		}
+	}
+	slices.SortStableFunc(e.Volumes, func(a, b replicadata.Unused) int { return cmp.Compare(b.For, a.For) })
+	e.Volumes = e.Volumes[:min(len(e.Volumes), cluster.MaxNodeVolumes)] // the size of a response is limited
+	if space, err := c.Space(c.disk.volumes); err == nil && space.Total > 0 {
+		e.Free, e.Reserve = int64(space.Free), int64(usage.DiskReserve(float64(space.Total)))
+	}
+	return e, nil
+}
+
+// mountedVolumes leaves out the exited containers of tasks, which are only kept for their logs.
+func mountedVolumes(containers []container.Summary) (names []string) {
+	for _, c := range containers {
+		hasEnded := c.State == container.StateExited || c.State == container.StateCreated
+		if hasEnded && c.Labels[docker.LabelTaskID] != "" {
+			continue
+		}
+		for _, m := range c.Mounts {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// count adds the time since the last call, by the monotonic clock.
+func (c *conversation) count(home string) replicadata.Unused {
+	t := c.idle.byHome[home]
+	if t == nil {
+		t = &idleTime{counted: time.Now()}
+		_, _ = place(home).read(unusedFile, t) // or else the count begins again
+		c.idle.byHome[home] = t
+	}
+	if dir := filepath.Join(home, "_data"); t.Files == "" {
+		size, _ := treecopy.Measure(c.ctx, dir) // the fingerprint meets the same error
+		t.Unused = replicadata.Unused{Name: filepath.Base(home), Size: size.Disk}
+		t.Files = treecopy.FingerprintOf(c.ctx, dir)
+	}
+	t.For, t.counted = t.For+time.Since(t.counted), time.Now()
+	if time.Since(t.saved) >= idleSaveInterval && place(home).write(unusedFile, t) == nil {
+		t.saved = time.Now()
+	}
+	return t.Unused
+}
+
+func (ts *idleTimes) reset(home string) error {
+	delete(ts.byHome, home)
+	return place(home).remove(unusedFile)
+}
+
+// checkStillUnused refuses to let a volume expire that was written to during its count, which then begins again.
+func (c *conversation) checkStillUnused(v volume) error {
+	c.idle.mu.Lock()
+	defer c.idle.mu.Unlock()
+	home := filepath.Join(c.disk.volumes, v.name)
+	t := cmp.Or(c.idle.byHome[home], &idleTime{})
+	if !treecopy.Changed(t.Files, treecopy.FingerprintOf(c.ctx, v.dir)) && replicastore.MayExpire(home) {
+		return nil
+	}
+	return cmp.Or[error](c.idle.reset(home), volumecopy.Refuse(volumecopy.InUse, "volume %s was used", v.name))
+}

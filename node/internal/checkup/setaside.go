@@ -1,0 +1,76 @@
+package checkup
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
+	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
+	"github.com/miniswarm/miniswarm/node/doctor"
+)
+
+// SetAside says how much data no replica uses any more, how to return to it, and how to delete it.
+func SetAside(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.Finding) {
+	const howToReturn = "To return to one, declare it in the Compose file with 'name: NAME' and 'external: true', and " +
+		"mount it at its old path. To get its files, run 'miniswarm volume export NAME --node NODE -o FILE'. " +
+		"To delete it with the writes that only it has, run 'miniswarm volume rm --node NODE NAME'."
+	var all, missed []volumelist.Entry
+	var total int64
+	for _, e := range l.Volumes {
+		isReplaced := e.Labels[replicadata.LabelSetAside] != "" && len(e.Users()) == 0
+		if e.State == volumelist.Outdated || isReplaced {
+			all, total = append(all, e), total+max(e.Size, 0)
+		}
+		if isMissed(snap, e) {
+			missed = append(missed, e)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b volumelist.Entry) int { return cmp.Compare(b.Size, a.Size) })
+	text := func(e volumelist.Entry) string {
+		if e.Expires.IsZero() {
+			return fmt.Sprintf("%s on %s (%s)", e.Name, e.Node, e.SizeText())
+		}
+		return fmt.Sprintf("%s on %s (%s, %s)", e.Name, e.Node, e.SizeText(), e.ExpiryText(l.Time))
+	}
+	if len(missed) > 0 {
+		found = append(found, doctor.Bad(volumesCheck, howToReturn,
+			"replicas no longer use their earlier data, which is in these outdated volumes: %s", someOf(missed, text)))
+	}
+	if len(all) > len(missed) {
+		found = append(found, doctor.Note(volumesCheck, "about %s is set aside in outdated volumes: %s. %s",
+			volumelist.Bytes(total), someOf(all, text), howToReturn))
+	}
+	return found
+}
+
+// isMissed reports whether a service continues without what may have been its only replica's data.
+func isMissed(snap *cluster.Snapshot, e volumelist.Entry) bool {
+	owner, _ := replicadata.Parse(e.Name)
+	if !e.LeftBehind || replicadata.IsPrevious(e.Name) || owner.In(snap) == nil {
+		return false
+	}
+	_, isDecided := cmp.Or(snap.Volume(e.Name), &cluster.Volume{}).Expires[e.NodeID]
+	isObvious := replicadata.IsSingle(owner.In(snap)) && owner.Slot == 1
+	return e.Expires.IsZero() && (isDecided || isObvious)
+}
+
+// EarlyExpiries has an alert for each node that has lost outdated volumes to a full disk.
+func EarlyExpiries(snap *cluster.Snapshot, all []volumetransfer.EarlyExpiry) (found []doctor.Finding) {
+	byNode := make(map[string][]volumelist.Entry)
+	for _, e := range all {
+		byNode[e.Node] = append(byNode[e.Node], volumelist.Entry{Name: e.Name, Size: e.Size})
+	}
+	text := func(e volumelist.Entry) string { return e.Name + " (" + e.SizeText() + ")" }
+	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		found = append(found, doctor.Bad(volumesCheck,
+			"Free space there or enlarge the disk, or more will be deleted. This warning ends after a day.",
+			"the disk of %s was nearly full, so outdated volumes were deleted before their 7 days had passed: %s",
+			nodename.In(snap, node), someOf(byNode[node], text)).About("expired/"+node).At(node))
+	}
+	return found
+}
