@@ -81,7 +81,7 @@ func (v *replicaVolume) update(ctx context.Context, m replicaMount, h handover) 
 		err = v.merge(ctx, m, seeds)
 	case overwrite:
 		v.store.warn(m, fmt.Sprintf("this version replaces what tasks had written to %s; their last version is kept "+
-			"for 7 days as volume %s, which 'miniswarm volume export' saves",
+			"as volume %s for 7 days, and 'miniswarm volume export' saves it",
 			m.target, replicadata.PreviousName(v.name, h.Task)))
 	}
 	if err != nil || h.Holder == "" {
