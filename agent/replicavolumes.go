@@ -45,13 +45,14 @@ func (a *Agent) openReplicaStore() {
 		Log:         a.log,
 	})
 	a.worker.replicas, a.reporter.paths, a.copies.Disposable = store, store.Paths, store.IsDisposable
+	a.copies.SpaceNeeded = store.SpaceNeeded
 	a.logRetainer.Engine = releasingEngine{a.cfg.Engine, store}
 	a.copies.Filled = func(name string) {
 		store.Arrived(name)
 		a.inventory.Filled(name)
 	}
 	if a.inventory != nil {
-		a.inventory.Written = store.Written
+		a.inventory.Written, a.inventory.IsVersion = store.Written, replicastore.IsExpiringVersion
 		a.inventory.Locate = func(v volume.Volume) (string, bool) {
 			return replicastore.Directory(v), !replicastore.IsHidden(v)
 		}

@@ -59,6 +59,7 @@ func TestTransferringHostPaths(t *testing.T) {
 	on("vm1", "echo edited >>data/note")
 	move("vm1", app+"/data.replaced-TIME")
 	expectParts(t, on("vm1", "cat data.replaced-*/note app.conf.replaced-*"), "edited", "one")
+	c.untilPrinted(t, "doctor", `earlier files in host paths: .*\.replaced-\S+ on vm1`)
 	expectNone(t, on("vm1", "cat data/note"), "edited")
 	on("vm2", "echo stale >>app.conf")
 	move("vm2")

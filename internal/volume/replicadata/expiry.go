@@ -19,6 +19,8 @@ type Expiring struct {
 	Volumes []Unused `json:",omitempty"`
 	// Free is the free space of their disk, which is nearly full below Reserve. Both are 0 if they are unknown.
 	Free, Reserve int64
+	// Needed is the free space for which a release waits.
+	Needed int64 `json:",omitempty"`
 }
 
 // Unused is a volume that will expire.
@@ -37,6 +39,9 @@ func (e Expiring) Expired() (expired []Unused) {
 	var left int64
 	for _, v := range oldestFirst {
 		left += v.Size
+	}
+	if e.Free+left >= e.Needed {
+		e.Reserve = max(e.Reserve, e.Needed)
 	}
 	for _, v := range oldestFirst {
 		// If other files have filled the disk, deleting a little data would only add to the harm.

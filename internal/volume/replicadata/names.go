@@ -32,8 +32,11 @@ func OwnerName(t *cluster.Task) string {
 	return cmp.Or(t.Labels[LabelOwner], t.ServiceAnnotations.Name)
 }
 
-// PreviousName returns the name under which a node keeps the data that a task or a move has replaced in a volume.
-func PreviousName(volume, id string) string { return fmt.Sprintf("%s-before-%.8s", volume, id) }
+// PreviousName returns the name under which a node keeps the data that a task's start has replaced in a volume.
+func PreviousName(volume, taskID string) string { return fmt.Sprintf("%s-before-%.8s", volume, taskID) }
+
+// NameBeforeMove is the same for the data that a move has replaced.
+func NameBeforeMove(volume, id string) string { return fmt.Sprintf("%s-before-move-%.8s", volume, id) }
 
 // IsPrevious reports whether a name is a [PreviousName].
 func IsPrevious(volume string) bool {

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/docker/go-units"
-
 	"github.com/miniswarm/miniswarm/internal/base/filekind"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
@@ -28,8 +26,7 @@ func (v *replicaVolume) copyTree(ctx context.Context, from, to string) (err erro
 		return err
 	}
 	if needed := size.Disk + min(size.Disk, reserve); needed > free {
-		return fmt.Errorf("a copy needs %s, but the node's disk has only %s free ('miniswarm doctor' lists unused data)",
-			units.BytesSize(float64(needed)), units.BytesSize(float64(free)))
+		return &shortage{needed: needed, free: free}
 	}
 	if err := os.Mkdir(to, 0o700); err != nil {
 		return err

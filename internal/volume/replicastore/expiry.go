@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/docker/docker/api/types/volume"
+
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
@@ -18,6 +20,11 @@ const ExpiresFile = "miniswarm-expires"
 
 // MayExpire reports whether a volume has the mark.
 func MayExpire(home string) bool { return isRegular(filepath.Join(home, ExpiresFile)) }
+
+// IsExpiringVersion reports whether start-first or an edit has replaced a volume's data, and nothing has adopted it.
+func IsExpiringVersion(v volume.Volume) bool {
+	return replicadata.IsPrevious(v.Name) && MayExpire(filepath.Dir(v.Mountpoint))
+}
 
 // LetExpire marks a volume.
 func LetExpire(home string) { _ = os.WriteFile(filepath.Join(home, ExpiresFile), nil, 0o600) }

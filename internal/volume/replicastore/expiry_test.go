@@ -1,8 +1,10 @@
 package replicastore
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -76,4 +78,33 @@ func TestALateWriteThroughMmapIsSetAside(t *testing.T) {
 	n.must(unix.Munmap(page))
 	n.end("a")
 	n.expect(n.previous("b"), "db=2")
+}
+
+func TestDataThatAnEarlierReleaseTookForACacheIsKept(t *testing.T) {
+	n := newNode(t, "/var/cache/bind")
+	n.start("a", "")
+	n.write(n.data(), "zone=1")
+	n.must(n.store.volume(n.name()).save(record{Target: n.target, Scratch: true}))
+	n.restart()
+	n.must(n.store.Leave(t.Context()))
+	n.expect(n.data(), "zone=1")
+}
+
+func TestACopyWaitsForTheSpaceOfReplacedVersions(t *testing.T) {
+	n := newNode(t, "/data")
+	n.dir = n.smallDisk()
+	n.write(n.dir, "volumes/metadata.db=")
+	n.start("a", "")
+	n.write(n.data(), "rows="+strings.Repeat("x", 300<<10))
+	n.start("b", "")
+	n.write(n.beside(originalDir), "late=1")
+	n.end("a")
+	if err := n.ready("c", ""); !errors.Is(err, ErrInUse) || n.store.SpaceNeeded() < 300<<10 {
+		t.Fatalf("the start gives %v, and asks for %d bytes", err, n.store.SpaceNeeded())
+	}
+	n.must(os.RemoveAll(filepath.Dir(n.previous("b"))))
+	c := n.tasks[2].Task
+	if err := n.store.BeforeStart(t.Context(), c, n.containers[c.FullName()]); err != nil || n.store.SpaceNeeded() != 0 {
+		t.Errorf("with room, the start gives %v, and asks for %d bytes", err, n.store.SpaceNeeded())
+	}
 }

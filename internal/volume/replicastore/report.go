@@ -72,7 +72,11 @@ func (v *replicaVolume) isUnwritten(ctx context.Context) bool {
 // IsDisposable reports whether a transfer may replace a volume as if it were empty.
 func (s *Store) IsDisposable(ctx context.Context, name string) bool {
 	v := s.knownVolume(name)
-	return v != nil && exists(v.path(hiddenFile)) && v.isUnwritten(ctx)
+	if v == nil || !exists(v.path(hiddenFile)) {
+		return false
+	}
+	err := v.lock.with(ctx, func() error { v.comparison.distrustTimes(); return nil })
+	return err == nil && v.isUnwritten(ctx)
 }
 
 // Arrived notes that a transfer has replaced a volume's data.

@@ -176,7 +176,7 @@ func TestACopyNeedsFreeSpace(t *testing.T) {
 	n.write(n.data(), "rows="+strings.Repeat("x", 600<<10))
 	err := n.ready("b", "")
 	left, _ := filepath.Glob(n.beside("*/rows"))
-	if !strings.Contains(fmt.Sprint(err), "; use the update order stop-first") || len(left) != 1 {
+	if !strings.Contains(fmt.Sprint(err), "free; use the update order stop-first") || len(left) != 1 {
 		t.Errorf("the start gives %v, and leaves %q", err, left)
 	}
 }

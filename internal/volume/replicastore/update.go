@@ -102,7 +102,9 @@ func (v *replicaVolume) exchange(ctx context.Context, r record, h handover, a ac
 	switch a {
 	case keep, merge:
 		next = v.temporary()
-		if err := v.copyTree(ctx, r.current(v.home), next); err != nil {
+		if err := v.copyTree(ctx, r.current(v.home), next); v.waitsForSpace(h.Task, err) {
+			return fmt.Errorf("%w: %w", ErrInUse, err)
+		} else if err != nil {
 			return fmt.Errorf("%w; use the update order stop-first, which needs no copy", err)
 		}
 		h.Copied = r.fingerprint(ctx, next)

@@ -46,6 +46,7 @@ type replicaVolume struct {
 	gone       chan struct{} // closed when the store has forgotten the volume
 	state      atomic.Int32  // unknown, unwritten or written
 	needsCheck atomic.Bool
+	shortage   atomic.Pointer[shortage]
 	unadopted  atomic.Pointer[failedAdoption]
 	starter    string // the task that was last allowed to start; guarded by store.mu
 
@@ -70,6 +71,7 @@ func readRecord(home string) (r record, err error) {
 		return r, err
 	}
 	err = json.Unmarshal(text, &r)
+	r.Scratch = r.Scratch && replicadata.IsScratch(r.Target) // an earlier release may have taken data for a cache
 	return r, err
 }
 
@@ -173,8 +175,8 @@ func (v *replicaVolume) retire(ctx context.Context, r record, dir, taskID string
 		return v.move(ctx, dir, v.temporary())
 	}
 	name := replicadata.PreviousName(v.name, taskID)
-	for n := 2; hasFiles(filepath.Join(v.store.root, name, dataDir)); n++ {
-		name = fmt.Sprint(replicadata.PreviousName(v.name, taskID), "-", n)
+	if taken := filepath.Join(v.store.root, name, dataDir); exists(taken) && !IsEmpty(taken) {
+		name += "-" + rand.Text()[:8]
 	}
 	previous, err := v.store.cfg.Engine.CreateVolume(ctx, name, r.labels())
 	if err != nil {
@@ -189,11 +191,6 @@ func (v *replicaVolume) retire(ctx context.Context, r record, dir, taskID string
 		LetExpire(filepath.Dir(previous.Mountpoint))
 	}
 	return safefile.SyncDir(v.store.root)
-}
-
-func hasFiles(dir string) bool {
-	entries, _ := os.ReadDir(dir) // a rename onto it meets the same error
-	return len(entries) > 0
 }
 
 // linkFile updates the path from which containers mount an uploaded file. They cannot mount it from the data: an import

@@ -155,7 +155,7 @@ func (c *conversation) planActivation(v volume, s stagingDir, r record) (a activ
 	}
 	hasData := v.host.Path == "" && v.exists && !isVacant(v.dir) && !c.wasDisposable
 	if hasData && !c.mayDelete(v, r) {
-		a.KeptVolume = replicadata.PreviousName(v.name, a.ID)
+		a.KeptVolume = replicadata.NameBeforeMove(v.name, a.ID)
 	}
 	if v.host.File {
 		if a.File, err = onlyFile(c.place.dir(s), v.host); err != nil {

@@ -37,6 +37,8 @@ type Host struct {
 	Disposable func(ctx context.Context, volume string) bool
 	// Space measures the disk of the volumes that may expire.
 	Space func(dir string) (diskspace.Space, error)
+	// SpaceNeeded returns the free bytes for which a task waits.
+	SpaceNeeded func() int64
 
 	engine       docker.CopyEngine
 	log          *slog.Logger
@@ -54,7 +56,7 @@ func New(engine docker.CopyEngine, stateDir string, log *slog.Logger) *Host {
 	return &Host{
 		Filled: func(string) {}, RemoveContainer: engine.Remove, registerDue: wakeup.New(),
 		engine: engine, log: log, pauser: newPauser(engine, stateDir, log), needsCleanup: wakeup.New(),
-		Space: diskspace.Of, idle: idleTimes{byHome: map[string]*idleTime{}},
+		Space: diskspace.Of, SpaceNeeded: func() int64 { return 0 }, idle: idleTimes{byHome: map[string]*idleTime{}},
 	}
 }
 

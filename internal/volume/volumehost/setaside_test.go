@@ -38,7 +38,7 @@ func TestAMoveBackSetsUniqueWritesAside(t *testing.T) {
 			w.b.restart()
 			w.moveDB("back", "b", "a")
 			w.expect(w.a.dir("db"), files{"table": "3"})
-			if kept := w.a.dir("db-before-back"); c.isKept {
+			if kept := w.a.dir("db-before-move-back"); c.isKept {
 				w.expect(kept, second)
 			} else if !missing(kept) {
 				t.Error("the move has left another copy")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/container"
+	volumetypes "github.com/docker/docker/api/types/volume"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
@@ -62,7 +63,7 @@ func (c *conversation) listExpiring() (e replicadata.Expiring, err error) {
 		switch home := filepath.Join(c.disk.volumes, name); {
 		case slices.Contains(c.req.Adopted, name):
 			err = replicastore.KeepForever(home)
-		case slices.Contains(used, name):
+		case slices.Contains(used, name), replicastore.IsHidden(volumetypes.Volume{Name: name, Mountpoint: home + "/_data"}):
 			err = c.idle.reset(home)
 		default:
 			e.Volumes = append(e.Volumes, c.count(home))
@@ -75,6 +76,7 @@ func (c *conversation) listExpiring() (e replicadata.Expiring, err error) {
 	e.Volumes = e.Volumes[:min(len(e.Volumes), cluster.MaxNodeVolumes)] // the size of a response is limited
 	if space, err := c.Space(c.disk.volumes); err == nil && space.Total > 0 {
 		e.Free, e.Reserve = int64(space.Free), int64(usage.DiskReserve(float64(space.Total)))
+		e.Needed = c.SpaceNeeded()
 	}
 	return e, nil
 }

@@ -63,6 +63,6 @@ func (e *Entry) take(a *volumereport.Response) {
 	if v.Size != cluster.UnknownSize {
 		e.Size, e.Exact = v.Size, v.Exact
 	}
-	e.Disk, e.Containers, e.TaskContainers = v.Disk, v.Containers, v.TaskContainers
+	e.Disk, e.Containers, e.TaskContainers, e.Replaced = v.Disk, v.Containers, v.TaskContainers, v.Replaced
 	e.Directory, e.CreatedAt, e.Labels, e.Options = v.Directory, v.CreatedAt, v.Labels, v.Options
 }

@@ -88,6 +88,7 @@ type Entry struct {
 	Disk                 volumereport.Disk `json:",omitzero"`
 	Containers           []string          `json:",omitempty"` // those of no service
 	TaskContainers       int               `json:",omitempty"` // running or not
+	Replaced             []string          `json:",omitempty"` // see [volumereport.Volume]
 	Directory, CreatedAt string            `json:",omitempty"`
 	Labels, Options      map[string]string `json:",omitempty"`
 }

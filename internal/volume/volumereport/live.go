@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -63,6 +65,8 @@ type Volume struct {
 	Containers []string `json:",omitempty"`
 	// TaskContainers is the number of tasks' containers that mount the volume, running or not.
 	TaskContainers int `json:",omitempty"`
+	// Replaced are the paths at which moves and imports have kept a host path's earlier files.
+	Replaced []string `json:",omitempty"`
 }
 
 // Disk is the space of a file system in bytes, without the reserve for root. Total is 0 if it is unknown.
@@ -112,6 +116,7 @@ func (t *Tracker) respond(ctx context.Context, q Query) (a Response, err error) 
 			Name: v.Name, Directory: dir, CreatedAt: v.CreatedAt, Labels: v.Labels, Options: v.Options,
 			Disk:       within(ctx, t.disks, Disk{}, func() Disk { return diskOf(v) }),
 			Containers: plain, TaskContainers: len(users[v.Name]) - len(plain),
+			Replaced: within(ctx, t.disks, nil, func() []string { return replacedPaths(v.Options["device"]) }),
 		})
 	}
 	var exact map[string]bool
@@ -126,6 +131,15 @@ func (t *Tracker) respond(ctx context.Context, q Query) (a Response, err error) 
 		a.Volumes[i].Size, a.Volumes[i].Exact = t.volumes[v.Name].size, exact[v.Name]
 	}
 	return a, nil
+}
+
+func replacedPaths(path string) []string {
+	path, err := filepath.EvalSymlinks(path)
+	if err != nil || !filepath.IsAbs(path) {
+		return nil
+	}
+	found, _ := filepath.Glob(regexp.QuoteMeta(path) + ".replaced-[0-9]*") // the pattern is valid
+	return found
 }
 
 // plainContainers returns the names of the containers that belong to no task.

@@ -21,7 +21,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
-	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -54,10 +53,11 @@ type Engine interface {
 type Tracker struct {
 	// These functions are for replica volumes. They may be nil, and are set before the tracker is used. Written reports
 	// whether a task's mount has data. Locate returns where a volume's files are, and whether it is to be reported.
-	// Event is told of the engine's events.
-	Written func(ctx context.Context, taskID, target string) (written, known bool)
-	Locate  func(volume.Volume) (dir string, isReported bool)
-	Event   func()
+	// Event is told of the engine's events. IsVersion reports whether a volume is a replaced version that will expire.
+	IsVersion func(volume.Volume) bool
+	Written   func(ctx context.Context, taskID, target string) (written, known bool)
+	Locate    func(volume.Volume) (dir string, isReported bool)
+	Event     func()
 
 	engine  Engine
 	changed func()
@@ -220,6 +220,7 @@ func (t *Tracker) Refresh(ctx context.Context) error {
 		}
 		return !isReported
 	})
+	all = t.withoutOldVersions(all)
 	var users map[string][]container.Summary
 	if len(all) > Limit || t.mayBeEmpty(all) {
 		if users, err = t.users(ctx); err != nil {
@@ -231,6 +232,21 @@ func (t *Tracker) Refresh(ctx context.Context) error {
 		t.sizesDue.Send()
 	}
 	return nil
+}
+
+// withoutOldVersions keeps frequent releases from filling the report. Versions expire without being in it.
+func (t *Tracker) withoutOldVersions(all []*volume.Volume) (kept []*volume.Volume) {
+	const maxVersions = 200
+	var versions []*volume.Volume
+	for _, v := range all {
+		if t.IsVersion != nil && t.IsVersion(*v) {
+			versions = append(versions, v)
+		} else {
+			kept = append(kept, v)
+		}
+	}
+	slices.SortFunc(versions, func(a, b *volume.Volume) int { return cmp.Compare(b.CreatedAt+b.Name, a.CreatedAt+a.Name) })
+	return append(kept, versions[:min(len(versions), maxVersions)]...)
 }
 
 // mayBeEmpty reports whether one of the volumes is not known to have data.
@@ -267,9 +283,6 @@ func (t *Tracker) replace(all []*volume.Volume, users map[string][]container.Sum
 	rank := func(v *volume.Volume) (used, known int, size int64) {
 		if e := t.volumes[v.Name]; e != nil {
 			known, size = 1, e.size
-		}
-		if replicadata.IsPrevious(v.Name) { // frequent releases must not hide the volumes that services look for
-			known -= 2
 		}
 		return min(len(users[v.Name]), 1), known, size
 	}

@@ -63,19 +63,20 @@ type nodeExpiry struct {
 
 // expireOn deletes a node's expired volumes. It returns all that were expiring.
 func (c *Carrier) expireOn(ctx context.Context, snap *cluster.Snapshot, n *cluster.Node) ([]replicadata.Unused, error) {
-	var needed, adopted, unneeded []string
+	var needed, adopted []string
+	var unneeded int
 	for _, v := range n.Volumes() {
 		switch _, isReplicaVolume := replicadata.Parse(v.Name); {
 		case !isReplicaVolume:
 		case replicadata.IsAdopted(snap, v.Name):
 			adopted = append(adopted, v.Name)
 		case isUnneeded(snap, v.Name, n.ID):
-			unneeded = append(unneeded, v.Name)
+			unneeded++
 		default:
 			needed = append(needed, v.Name)
 		}
 	}
-	if len(needed)+len(adopted)+len(unneeded) == 0 || n.FeatureLevel() < featureSetAside.Level {
+	if len(needed)+len(adopted)+unneeded == 0 || n.FeatureLevel() < featureSetAside.Level {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, expiryTimeout)

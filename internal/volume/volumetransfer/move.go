@@ -162,7 +162,9 @@ func (p *preflight) setsAside(node string) bool {
 // checkKeepsLastWrites refuses an older node that would delete what a recent failover has left on it.
 func (p *preflight) checkKeepsLastWrites(volume, to string) error {
 	v := p.snap.Volume(volume)
-	if info, _ := p.inspect(to, volume); p.setsAside(to) || !v.OutdatedOn(to) || info.Empty {
+	path, _ := volumecopy.FindHostPath(p.snap, volume)
+	keepsThem := p.setsAside(to) || path.IsUsers()
+	if info, _ := p.inspect(to, volume); keepsThem || !v.OutdatedOn(to) || info.Empty {
 		return nil
 	}
 	for _, t := range slices.Backward(v.Ended) {
@@ -172,7 +174,8 @@ func (p *preflight) checkKeepsLastWrites(volume, to string) error {
 			return nil
 		case t.Kind == cluster.TransferRestore:
 			return apierror.Conflict("miniswarm on %s would delete what was written to volume %s before the failover; "+
-				"upgrade it to %s or later", p.name(to), volume, featureSetAside.Level.MinVersion())
+				"upgrade it to %s or later, or export and remove its outdated copy",
+				p.name(to), volume, featureSetAside.Level.MinVersion())
 		}
 	}
 	return nil
@@ -226,7 +229,7 @@ func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string,
 			p.notePath(path, to, kind)
 		case replaces && p.setsAside(to):
 			p.notef("If the outdated data of %s on %s may have writes of its own, it is kept as volume %s.",
-				name, p.name(to), replicadata.PreviousName(name, "ID"))
+				name, p.name(to), replicadata.NameBeforeMove(name, "ID"))
 		case replaces:
 			p.notef("The move replaces the outdated data of %s on %s.", name, p.name(to))
 		}

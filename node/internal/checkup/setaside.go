@@ -16,15 +16,21 @@ import (
 
 // SetAside says how much data no replica uses any more, how to return to it, and how to delete it.
 func SetAside(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.Finding) {
-	const howToReturn = "To return to one, declare it in the Compose file with 'name: NAME' and 'external: true', and " +
-		"mount it at its old path. To get its files, run 'miniswarm volume export NAME --node NODE -o FILE'. " +
-		"To delete it with the writes that only it has, run 'miniswarm volume rm --node NODE NAME'."
-	var all, missed []volumelist.Entry
+	const howToReturn = "To return to one whose name is not in use, declare it in the Compose file with 'name: NAME' " +
+		"and 'external: true', and mount it at its old path. To get its files, run 'miniswarm volume export NAME " +
+		"--node NODE -o FILE'. To delete it with the writes that only it has, run 'miniswarm volume rm --node NODE NAME'."
+	var all, missed, paths []volumelist.Entry
 	var total int64
 	for _, e := range l.Volumes {
 		isReplaced := e.Labels[replicadata.LabelSetAside] != "" && len(e.Users()) == 0
-		if e.State == volumelist.Outdated || isReplaced {
+		switch isUsersPath := e.Options["device"] != "" && e.HostDirectory() == ""; {
+		case e.State == volumelist.Outdated && isUsersPath:
+			paths = append(paths, volumelist.Entry{Name: e.Options["device"], Node: e.Node})
+		case e.State == volumelist.Outdated, isReplaced:
 			all, total = append(all, e), total+max(e.Size, 0)
+		}
+		for _, path := range e.Replaced {
+			paths = append(paths, volumelist.Entry{Name: path, Node: e.Node})
 		}
 		if isMissed(snap, e) {
 			missed = append(missed, e)
@@ -42,8 +48,13 @@ func SetAside(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.Findin
 			"replicas no longer use their earlier data, which is in these outdated volumes: %s", someOf(missed, text)))
 	}
 	if len(all) > len(missed) {
-		found = append(found, doctor.Note(volumesCheck, "about %s is set aside in outdated volumes: %s. %s",
+		found = append(found, doctor.Note(volumesCheck, "about %s is set aside in unused volumes: %s. %s",
 			volumelist.Bytes(total), someOf(all, text), howToReturn))
+	}
+	if len(paths) > 0 {
+		found = append(found, doctor.Note(volumesCheck, "moves or imports have left earlier files in host paths: %s. "+
+			"They may have writes of their own, and stay until you delete them there; 'du -sh PATH' shows their size.",
+			someOf(paths, func(e volumelist.Entry) string { return e.Name + " on " + e.Node })))
 	}
 	return found
 }
