@@ -258,6 +258,7 @@ func New(cfg Config) (*Agent, error) {
 	a.watcher = docker.NewWatcher(cfg.Engine, cfg.NodeID, a.log)
 	a.presence = docker.NewPresence(cfg.Engine, cfg.Ping, a.engineChanged)
 	a.watcher.Opened, a.watcher.Broken = triggers.Verify.Send, a.presence.Lose
+	a.watcher.UnwatchedStart = cleanup.Send // it may have been recreated after its task was removed
 	a.attached = newAttachedContainers(cfg.Engine, a.networks, a.node, triggers.Clients, a.log)
 	a.blobs = blobfetch.New(cfg.Dial, a.imageSources)
 	a.pulling = newPullJournal(cfg)

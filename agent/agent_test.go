@@ -184,7 +184,7 @@ func TestOnlyACompleteListRemovesUnknownContainers(t *testing.T) {
 			c := docker.Container{Name: "c-" + task}
 			c.Config = container.Config{
 				Image:  "web:1",
-				Labels: map[string]string{docker.LabelNodeID: node, docker.LabelTaskID: task},
+				Labels: map[string]string{docker.LabelNodeID: node, docker.LabelTaskID: task, docker.LabelTaskName: c.Name},
 			}
 			id, err := w.engine.Create(w.Context(), &c)
 			if err != nil {

@@ -93,7 +93,7 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 	tasks, networks, _ := c.known()
 	var unknown []container.Summary
 	for _, summary := range list {
-		if !tasks[summary.Labels[docker.LabelTaskID]] {
+		if !tasks[summary.Labels[docker.LabelTaskID]] && docker.HasTaskName(summary) {
 			unknown = append(unknown, summary)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 )
@@ -140,4 +141,35 @@ func TestAContainerThatWasRestartedUnseenIsAdopted(t *testing.T) {
 			w.Errorf("the task is %s with %+v, the container %+v", st.State, st.ContainerStatus, have.State)
 		}
 	})
+}
+
+func TestOnlyAContainerWithTheNameAndLabelsOfATaskIsStopped(t *testing.T) {
+	for _, isPruned := range []bool{false, true} {
+		withWorld(t, func(w *world) {
+			w.engine.SetImage("web:1", fake.Program{})
+			m := w.manager("a")
+			m.complete(w.task("t1", running))
+			old, _ := w.engine.Inspect(w.Context(), "web.1.t1")
+			if err := w.engine.Remove(w.Context(), old.ID); err != nil {
+				w.Fatal(err)
+			}
+			if time.Sleep(time.Second); isPruned {
+				m.complete()
+			}
+			for _, name := range []string{"committed", "web.1.t1"} {
+				time.Sleep(time.Second)
+				if _, err := w.engine.Create(w.Context(), &docker.Container{Name: name, Config: *old.Config}); err != nil {
+					w.Fatal(err)
+				}
+				w.startByHand(name)
+			}
+			time.Sleep(time.Second)
+			if have, err := w.engine.Inspect(w.Context(), "web.1.t1"); err == nil && have.State.Running {
+				w.Errorf("pruned %t: the recreated container runs", isPruned)
+			}
+			m.complete()
+			time.Sleep(time.Minute)
+			w.wantEngine("container committed web:1 running")
+		})
+	}
 }

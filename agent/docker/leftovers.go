@@ -38,12 +38,14 @@ func ofOtherNode(c container.Summary, nodeID string) bool {
 	return owner != "" && owner != nodeID && runsTask(c)
 }
 
-// runsTask reports whether a container runs, and was created for a task. The name is checked, because 'docker commit'
-// passes a task's labels on to an image and its containers.
+// runsTask reports whether a container runs, and was created for a task.
 func runsTask(c container.Summary) bool {
-	if c.State != container.StateRunning && c.State != container.StatePaused {
-		return false
-	}
+	return (c.State == container.StateRunning || c.State == container.StatePaused) && HasTaskName(c)
+}
+
+// HasTaskName reports whether a container has the name of the task in its labels. The labels alone prove nothing,
+// because 'docker commit' passes them on to an image and its containers.
+func HasTaskName(c container.Summary) bool {
 	return slices.Contains(c.Names, "/"+c.Labels[LabelTaskName])
 }
 

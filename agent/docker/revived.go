@@ -11,6 +11,7 @@ import (
 
 // The container of an ended task stays for its log and files, so 'docker start' or the second half of 'docker restart'
 // can revive it. It cannot be adopted, because a task's state never goes back and its replacement may run anywhere.
+// The same goes for a container that a tool such as Watchtower has recreated with the same name and labels.
 
 // Runs asks the engine whether the container runs. The engine responds only after a start that is in progress. Runs may
 // be called at any time.
@@ -19,19 +20,26 @@ func (c *Controller) Runs(ctx context.Context) (bool, error) {
 	return id != "", err
 }
 
-// findRunning is like find, for a container that runs. Unlike inspect, it leaves the task's last status alone.
+// findRunning returns the id of a running container of the task: its own, or one that has taken its name and labels.
+// Unlike inspect, it leaves the task's last status alone.
 func (c *Controller) findRunning(ctx context.Context) (id string, err error) {
-	if id, err = c.find(ctx); id == "" {
-		return "", err
+	st, _ := c.Status()
+	for _, ref := range []string{c.task.FullName(), st.ContainerID} { // its own may have been renamed
+		if ref == "" {
+			continue
+		}
+		have, err := c.rt.Engine.Inspect(ctx, ref)
+		switch {
+		case isMissingObject(err):
+		case err != nil:
+			return "", err
+		case have.State.Running && have.Config.Labels[LabelTaskID] == c.task.ID:
+			return have.ID, nil
+		case have.ID == st.ContainerID:
+			return "", nil
+		}
 	}
-	have, err := c.rt.Engine.Inspect(ctx, id)
-	if isMissingObject(err) {
-		return "", nil
-	}
-	if err != nil || !have.State.Running {
-		return "", err
-	}
-	return id, nil
+	return "", nil
 }
 
 // KeepStopped kills the container of an ended task whenever it runs. It returns when ctx ends or the engine fails, and

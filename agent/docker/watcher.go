@@ -29,6 +29,9 @@ type Watcher struct {
 	Opened func()
 	// Broken is called when a stream that was open has ended. It may be nil. Set it before Run.
 	Broken func()
+	// UnwatchedStart is called when a container starts for which no controller waits. It may be nil. Set it before Run.
+	// It must not block.
+	UnwatchedStart func()
 
 	engine Engine
 	nodeID string
@@ -164,7 +167,11 @@ func (w *Watcher) event(m events.Message) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.recordRunLocked(m)
-	for s := range w.subs[m.Actor.Attributes[LabelTaskID]] {
+	subs := w.subs[m.Actor.Attributes[LabelTaskID]]
+	if m.Action == events.ActionStart && len(subs) == 0 && w.UnwatchedStart != nil {
+		w.UnwatchedStart()
+	}
+	for s := range subs {
 		wakeup.Send(s.c)
 	}
 }

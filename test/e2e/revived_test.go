@@ -46,7 +46,17 @@ func TestRevivedContainers(t *testing.T) {
 		}
 	}
 	c.docker(t, "vm2", "start", first)
-	current := onlyContainer("plain", "the start of an old one")
+	old, err := c.engine("vm2").ContainerInspect(ctx, onlyContainer("plain", "the start of an old one"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.docker(t, "vm2", "rm", "--force", old.ID) // as Watchtower does
+	mounts := &container.HostConfig{Binds: []string{"plain:/d"}, NetworkMode: "none"}
+	if _, err := c.engine("vm2").ContainerCreate(ctx, old.Config, mounts, nil, nil, old.Name); err != nil {
+		t.Fatal(err)
+	}
+	c.docker(t, "vm2", "start", strings.TrimPrefix(old.Name, "/"))
+	current := onlyContainer("plain", "its recreation")
 
 	if err := c.KillDaemon(ctx, "vm2"); err != nil {
 		t.Fatal(err)
