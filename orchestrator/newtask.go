@@ -40,6 +40,7 @@ func (tx *draft) newTask(s *service, num int) *cluster.Task {
 	if !s.mode.perNode() && mayHaveData {
 		volumeplace.Inherit(tx.snap, s.obj, t, tx.tasksOf(s, num, nil))
 		tx.assumeVolumes(t, t.Labels[cluster.LabelVolumeNode], false)
+		t.Labels = labelsWithHostname(tx, s, t)
 	}
 	tx.created = append(tx.created, t)
 	tx.changes++

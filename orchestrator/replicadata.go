@@ -128,9 +128,10 @@ func lastWriter(tx *draft, s *service) *cluster.Task {
 // assignReplicaVolumes returns t with the replica volumes that it gets on a node. s may be nil.
 func assignReplicaVolumes(tx *draft, s *service, t *cluster.Task, node string) *cluster.Task {
 	next := *t
+	next.Labels = labelsWithHostname(tx, s, t)
 	if s == nil || !replicadata.Kept(tx.snap, s.obj) {
 		if replicadata.Holds(t) { // the service has opted out while the task was waiting
-			next.Labels = replicadata.WithPaths(t.Labels, nil, nil)
+			next.Labels = replicadata.WithPaths(next.Labels, nil, nil)
 		}
 		return tx.setReplicaVolumes(t, &next)
 	}
@@ -141,6 +142,15 @@ func assignReplicaVolumes(tx *draft, s *service, t *cluster.Task, node string) *
 		replicadata.PassOn(h, &next, slot) // a global service finds its volumes by name, unless it was renamed
 	}
 	return tx.setReplicaVolumes(t, &next)
+}
+
+// labelsWithHostname returns the labels of t with its replica's host name. s may be nil. A task gets it when it is
+// created, before the history is pruned, or else when it is assigned, as after a late report or an upgrade.
+func labelsWithHostname(tx *draft, s *service, t *cluster.Task) map[string]string {
+	if s == nil || s.mode != replicated || !s.inStack() || t.OneOff != nil {
+		return t.Labels
+	}
+	return replicadata.WithHostname(t.Labels, replicadata.NextHostname(tx.snap, s.obj, t, tx.tasksOf(s, t.Slot, nil)))
 }
 
 // setReplicaVolumes gives t the labels and the DataID of next.

@@ -50,7 +50,7 @@ func (s *service) dataRecord(snap *cluster.Snapshot, stored []*cluster.Task) *cl
 	case s.volume != "":
 		return volumeplace.Record(stored)
 	case s.mode == replicated:
-		return replicadata.Holder(snap, s.obj, stored)
+		return cmp.Or(replicadata.Holder(snap, s.obj, stored), replicadata.HostnameHolder(snap, s.obj, stored))
 	}
 	return nil
 }

@@ -41,6 +41,7 @@ type ComposeProject struct {
 // ComposeContainer is a container of a project. Service is its key in the Compose file.
 type ComposeContainer struct {
 	ID, Name, Service string
+	Hostname          string `json:",omitempty"`
 	// Image is the name in the Compose file. Digests are known only for a takeover.
 	Image   string
 	Digests []string

@@ -83,7 +83,7 @@ func (a *sentAssignments) difference(
 		if known && desired == t.DesiredState && !becomesKept && !becomesOnly {
 			continue
 		}
-		send := withoutUnknownSocket(withLogDriver(t, snap.Cluster()), node)
+		send := withoutUnknownSocket(withLogDriver(withHostname(t), snap.Cluster()), node)
 		send = replicadata.ForNode(snap, withOwnVolumes(send, snap.Cluster()))
 		if shouldStop(t) && isReplica(t) && !drained(t) {
 			if known {

@@ -3,12 +3,14 @@ package dispatcher
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // The functions in this file derive the ports, IP addresses and DNS names of services and tasks, which nodes need for
@@ -150,14 +152,8 @@ func addressOf(cidr string) string {
 	return p.Addr().String()
 }
 
-// shortIDLength is the length of the container ids that engines use as host names.
-const shortIDLength = 12
-
-// taskNames returns the DNS names of a task: its container's name and the short container id.
+// taskNames returns the DNS names of a task: its container's name, short id and inherited host name.
 func taskNames(t *cluster.Task) []string {
-	names := []string{t.FullName()}
-	if c := t.Status.ContainerStatus; c != nil && len(c.ContainerID) >= shortIDLength {
-		names = append(names, c.ContainerID[:shortIDLength])
-	}
-	return names
+	names := []string{t.FullName(), replicadata.ShortID(t), replicadata.Hostname(t)}
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }

@@ -41,6 +41,9 @@ func TestLifecycle(t *testing.T) {
 		if name == "django" || name == "wordpress" {
 			t.Run(name+" takeover", func(t *testing.T) { takeOverApplication(t, name) })
 		}
+		if name == "rabbitmq" {
+			t.Run(name+" without hostname", rabbitMQWithoutHostname)
+		}
 		if name == "django" {
 			t.Run(name+" without named volumes", djangoWithoutNamedVolumes)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/https/restriction"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // This file authorizes a deploy key's changes to services. A service is locked if its stored spec has something that
@@ -92,7 +93,7 @@ func (az *authorizer) checkAlone(stack string, spec *swarm.ServiceSpec) *denial 
 		az.mounts(stack, spec),
 		unlisted("", reflect.ValueOf(spec)),
 		oneOf("TaskTemplate.Runtime", task.Runtime, swarm.RuntimeContainer),
-		checkLabels("Labels", stack, spec.Labels, serviceLabels...),
+		checkLabels("Labels", stack, spec.Labels, az.allowedLabels(stack, spec)...),
 		checkContainer(stack, task.ContainerSpec),
 		checkLogDriver(task.LogDriver),
 		az.storedImages(stack, task),
@@ -105,6 +106,16 @@ func (az *authorizer) checkAlone(stack string, spec *swarm.ServiceSpec) *denial 
 		az.sharers(stack, spec),
 		az.placementGroup(stack, spec),
 	)
+}
+
+// allowedLabels lets a key keep the host name from a takeover, but not choose one, which could be another stack's.
+func (az *authorizer) allowedLabels(stack string, spec *swarm.ServiceSpec) []string {
+	name := spec.Labels[replicadata.LabelHostname]
+	hasIt := func(s *swarm.ServiceSpec) bool { return s.Labels[replicadata.LabelHostname] == name }
+	if name != "" && az.stackHasUsed(stack, hasIt) {
+		return append(slices.Clip(serviceLabels), replicadata.LabelHostname)
+	}
+	return serviceLabels
 }
 
 // maxUlimit is the usual hard limit of open files.

@@ -20,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -243,7 +244,7 @@ func SameMeaning(a, b swarm.ServiceSpec) bool {
 // derivedLabels are those that a deployment computes from the Compose files. They differ between versions.
 var derivedLabels = []string{
 	readiness.LabelExpose, cluster.LabelMaybeInit, cluster.LabelPlacementGroup, volumeplace.LabelLinked,
-	volumeplace.LabelSharers, cluster.LabelHostData,
+	volumeplace.LabelSharers, cluster.LabelHostData, replicadata.LabelHostname,
 }
 
 // WithoutDerivedLabels returns a spec for comparisons in which an upgrade must not count as a change.

@@ -95,7 +95,7 @@ func (h Host) describe(ctx context.Context, c container.Summary) (api.ComposeCon
 	out := api.ComposeContainer{
 		ID: c.ID, Name: path.Base(have.Name), Service: c.Labels[labelService], Image: have.Config.Image,
 		Running: have.State.Running, StartsAtBoot: have.HostConfig.RestartPolicy.IsAlways(),
-		OneOff: c.Labels[labelOneOff] == "True" || have.HostConfig.AutoRemove,
+		OneOff: c.Labels[labelOneOff] == "True" || have.HostConfig.AutoRemove, Hostname: have.Config.Hostname,
 	}
 	for _, m := range have.Mounts {
 		described := api.ComposeMount{Source: m.Name, Target: path.Clean(m.Destination), ReadOnly: !m.RW}

@@ -65,6 +65,7 @@ func makePlan(f *facts) plan {
 		steps = append(steps, p.planService(step))
 	}
 	p.planTakeoverImages(steps)
+	p.planTakeoverHostnames(steps)
 	if len(p.plan.refusals) > 0 {
 		return p.plan
 	}

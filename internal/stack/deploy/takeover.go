@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/imagebuild"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // This file connects a deployment to package takeover, which decides what to do if the project runs under Compose.
@@ -132,6 +133,15 @@ func (p *planner) planTakeoverImages(steps []deployStep) {
 				"that last used its data:\n    image: %s  # Compose's\n    image: %s  # the newest",
 				c.Image, step.spec.Name, withDigest(c.Image, had[0]), withDigest(c.Image, digest)))
 		}
+	}
+}
+
+// planTakeoverHostnames gives new services the host names that they had under Compose.
+func (p *planner) planTakeoverHostnames(steps []deployStep) {
+	facts := p.takeoverFacts()
+	for i, step := range steps {
+		name := facts.Hostname(p.key(step.spec.Name), p.plan.takeover)
+		steps[i].spec.Labels = replicadata.WithHostname(step.spec.Labels, name)
 	}
 }
 

@@ -8,5 +8,5 @@
 //	composehost/stop.go                    performs them, after the leader has made the nodes pull the images
 //	internal/volume/replicastore/loans.go  moves the data of anonymous volumes to the replicas, and back
 //
-// A takeover adds nothing to the specs or to the cluster's state, so the next deployment is an ordinary one.
+// A takeover adds only a derived label to the specs (hostname.go), so the next deployment is an ordinary one.
 package takeover

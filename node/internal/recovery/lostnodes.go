@@ -82,7 +82,7 @@ func forgetNodes(snap *cluster.Snapshot, c *cluster.Cluster, now time.Time) (cha
 		removed[n.ID] = now.Add(identity.RemovedFor(c.Spec.CAConfig.NodeCertExpiry))
 		for _, change := range simulate.NodeRemoval(snap, n, now) {
 			if t := snap.Task(change.ID); change.Kind == cluster.KindTask && isReplica(snap, t) {
-				change = cluster.UpdateOf(unassigned(t, now))
+				change = cluster.UpdateOf(unassigned(snap, t, now))
 			}
 			changes = append(changes, change)
 		}
@@ -98,7 +98,7 @@ func isReplica(snap *cluster.Snapshot, t *cluster.Task) bool {
 
 // unassigned returns the task as it was before it got a node, but with the place of its data and with the
 // addresses that its peers may have stored. The old machines are no part of the new overlay networks.
-func unassigned(t *cluster.Task, now time.Time) *cluster.Task {
+func unassigned(snap *cluster.Snapshot, t *cluster.Task, now time.Time) *cluster.Task {
 	next := *t
 	next.Labels = nil // they name nodes
 	if home := volumeplace.Home(t); home != "" {
@@ -109,6 +109,8 @@ func unassigned(t *cluster.Task, now time.Time) *cluster.Task {
 			}
 		}
 	}
+	slot := slices.Collect(snap.TasksOfSlot(t.ServiceID, t.Slot))
+	next.Labels = replicadata.WithHostname(next.Labels, replicadata.NextHostname(snap, snap.Service(t.ServiceID), t, slot))
 	next.NodeID, next.NetworksAttachments, next.GenericResources, next.Details = "", nil, nil, nil
 	for _, a := range t.NetworksAttachments {
 		// A task that is held back may have the address of the task that it waits for.

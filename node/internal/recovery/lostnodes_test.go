@@ -96,7 +96,7 @@ func TestRestoredReplicaKeepsItsAddress(t *testing.T) {
 	task := volumeplace.Sample(web, 1)
 	task.ID, task.NodeID, task.Status.State, task.CreatedAt = "task-web", "a", swarm.TaskStateRunning, time.Now()
 	task.NetworksAttachments = []swarm.NetworkAttachment{{Network: net.Network, Addresses: []string{addr}}}
-	state.Restore(unassigned(task, time.Now()))
+	state.Restore(unassigned(state.Snapshot(), task, time.Now()))
 
 	var got []swarm.NetworkAttachment
 	for _, c := range orchestrator.Next(state.Snapshot(), time.Now(), cluster.SeededIDs(1)).Changes {
