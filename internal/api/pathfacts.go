@@ -9,10 +9,10 @@ type PathQuery struct {
 
 // PathFacts describes a path on a node.
 type PathFacts struct {
-	// Kind is empty if the path is missing.
+	// Kind is empty if the path is missing, or its disk is not mounted.
 	Kind PathKind
-	// File is set for a regular file on a local file system.
-	File bool `json:",omitempty"`
+	// File is set for a regular file on a local file system, and SharedFile for one on a network or FUSE file system.
+	File, SharedFile bool `json:",omitempty"`
 	// Registered is set if the path has a volume's name, although miniswarm did not create it.
 	Registered bool `json:",omitempty"`
 	// ID tells this file or directory from its copies.

@@ -220,7 +220,7 @@ var (
 	})
 	BackupInclude = add(Setting{
 		Name: "backup-include", Scope: Service, Label: "miniswarm.backup.include", Type: List, When: NoFlag,
-		Help: "Host directories above 10 GiB that 'backup --all' saves, by host or container path",
+		Help: "Host paths that 'backup --all' saves whatever their size or location, by host or container path",
 	})
 	Store = add(Setting{
 		Name: "store", Scope: Service, Label: cluster.LabelStore, Type: Text, When: NoFlag,

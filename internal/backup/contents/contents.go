@@ -240,7 +240,8 @@ func (p *Plan) addMount(u use) {
 		p.lack(s, m.Target, fmt.Sprintf("no deployment has listed %s yet; deploy the service with "+
 			"'miniswarm stack deploy', and without a deploy key", cmp.Or(device(m), m.Source)))
 	case m.Type == mount.TypeBind:
-		p.leaveOut(what, "it is "+m.Source+" of the host")
+		p.leaveOut(what, fmt.Sprintf("it is %s of the host; if that is data, add '%s: %s' to the service's "+
+			"deploy.labels, and deploy its stack", m.Source, settings.BackupInclude.Label, m.Target))
 	case m.Type != mount.TypeVolume || !isOnDisk(m):
 		p.leaveOut(what, "its data is not on the disk of a node")
 	case device(m) != "" && m.ReadOnly:

@@ -45,7 +45,9 @@ func (p *Plan) pinsGroup(d decision) bool {
 	canJoin := p.PlacementGroups && grouping.MayJoin(d.service)
 	isDataFile := d.entry != nil && d.entry.File && p.isWritten(d.bind) && !replicadata.IsConfigFile(d.Source)
 	hasData := isDataFile || p.isData(d.bind)
-	if !canJoin || d.fate != stays || !hasData || hostdata.IsSystemPath(d.Source) {
+	isRequested := d.entry != nil && p.isRequested(d.entry.Path)
+	isOfSystem := hostdata.IsSystemPath(d.Source) && !isRequested
+	if !canJoin || d.fate != stays || !hasData || isOfSystem {
 		return false
 	}
 	var kinds []api.PathKind
@@ -57,7 +59,11 @@ func (p *Plan) pinsGroup(d decision) bool {
 		isOnlyCopy := isDataFile && len(kinds) == 1
 		return d.node != nil || isOnlyCopy || slices.Contains(was.Directories, d.Source)
 	}
-	isKnown := len(kinds) > 0 && !slices.Contains(kinds, "") // an old node may have it by NFS
+	if isRequested && (len(kinds) == 1 || slices.Contains(was.Directories, d.Source)) {
+		return true
+	}
+	// An old node gives no kind, and may have it by NFS. Listed data has none while its disk is not mounted.
+	isKnown := len(kinds) > 0 && (d.entry != nil || !slices.Contains(kinds, ""))
 	return !slices.Contains(kinds, api.PathOther) && (isKnown || slices.Contains(was.Directories, d.Source))
 }
 

@@ -39,16 +39,19 @@ func (p *Plan) listHostData() {
 
 func (p *Plan) needsEntry(d decision) bool {
 	isOnNodes := d.fate == stays || d.fate == created
-	if !isOnNodes || hostdata.IsSystemPath(d.Source) {
+	if !isOnNodes {
 		return false
 	}
 	at := p.holdersOf(d.bind)
 	isForeign := func(n *api.NodeSources) bool { return n.Kinds[d.Source] == api.PathOther && !n.Facts[d.Source].File }
 	wasListed := slices.ContainsFunc(hostdata.Enclosing(d.Source), func(dir string) bool { return p.listed[dir] != nil })
+	canBeAdded := p.HostData && len(at.have) > 0
 	switch {
 	case p.movedRoot(d.Source) != "":
 		return true
-	case slices.ContainsFunc(at.have, isForeign):
+	case p.isRequested(d.Source) && (wasListed || canBeAdded):
+		return true
+	case hostdata.IsSystemPath(d.Source), slices.ContainsFunc(at.have, isForeign):
 		return false
 	case wasListed:
 		return true
@@ -66,6 +69,14 @@ func (p *Plan) needsEntry(d decision) bool {
 	return p.isData(d.bind)
 }
 
+// isRequested reports whether a service that mounts a source has declared it as data, which overrides every guess.
+func (p *Plan) isRequested(source string) bool {
+	h := cluster.HostData{Volume: p.directoryVolumeName(source), Path: source}
+	return slices.ContainsFunc(p.binds, func(b *bind) bool {
+		return b.Source == source && hostdata.IsRequested(b.service, h)
+	})
+}
+
 func (p *Plan) entryFor(root string) *cluster.HostData {
 	h := cluster.HostData{Volume: p.directoryVolumeName(root), Path: root}
 	if old := p.listed[root]; old != nil {
@@ -75,7 +86,7 @@ func (p *Plan) entryFor(root string) *cluster.HostData {
 	}
 	for _, n := range p.Nodes {
 		if facts := n.Facts[root]; facts.Kind != "" && !p.isOutdatedOn(n.ID, root) {
-			h.File = facts.File
+			h.File = facts.File || facts.SharedFile
 		}
 	}
 	h.ReadOnly = true

@@ -198,3 +198,23 @@ func TestAWritableFileOnTheServerPinsItsService(t *testing.T) {
 		}
 	}
 }
+
+func TestIncludeLabelOverridesGuesses(t *testing.T) {
+	for _, source := range []string{"/nfs", "/run/media/me/disk", "/var/lib/docker/app"} {
+		w := newServer()
+		w.has[source], w.labels = "vm1", map[string]string{settings.BackupInclude.Label: "/0"}
+		for _, down := range []string{"", "vm1"} {
+			w.unreachable = down
+			if w.deploy(source); w.entries("s_0") != source {
+				t.Errorf("%s is listed as %q: %s", source, w.entries("s_0"), w.lines)
+			}
+			if down == "" && len(w.placement.Generated) > 0 {
+				t.Errorf("a constraint keeps %s from moving", source)
+			}
+		}
+		w.deployed, w.unreachable, w.hostData = nil, "", false // as for a deploy key
+		if w.deploy(source); w.entries("s_0") != "" {
+			t.Errorf("%s is listed without the cluster's consent", source)
+		}
+	}
+}

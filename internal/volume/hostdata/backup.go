@@ -28,7 +28,7 @@ func BackupChoice(spec *swarm.ServiceSpec, h cluster.HostData) Choice {
 	switch {
 	case isNamed(settings.BackupExclude.Text(spec.Labels), spec, h):
 		return Excluded
-	case h.Large && !isNamed(settings.BackupInclude.Text(spec.Labels), spec, h):
+	case h.Large && !IsRequested(spec, h):
 		return Undecided
 	}
 	return Included
@@ -56,4 +56,9 @@ func isNamed(list string, spec *swarm.ServiceSpec, h cluster.HostData) bool {
 	}
 	hasAllMounts := named > 0 && named == mounts
 	return items[h.Volume] || items[h.Path] || hasAllMounts
+}
+
+// IsRequested reports whether a service's label asks for backups of a path, whatever kind of path it is.
+func IsRequested(spec *swarm.ServiceSpec, h cluster.HostData) bool {
+	return isNamed(settings.BackupInclude.Text(spec.Labels), spec, h)
 }
