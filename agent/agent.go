@@ -275,6 +275,7 @@ func New(cfg Config) (*Agent, error) {
 		attached: a.attached,
 		reporter: a.reporter,
 		recorder: a.recorder,
+		copies:   a.copies,
 		triggers: triggers,
 		cleanup:  cleanup,
 	})

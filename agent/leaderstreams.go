@@ -130,7 +130,7 @@ func (a *Agent) streamHandler() http.Handler {
 	mux.Handle("POST "+hiddenfiles.Path, hiddenfiles.Handler(a.cfg.VolumeList))
 	mux.Handle("POST /image-volumes", serveImageVolumes(a.cfg.VolumeCopies))
 	mux.Handle("POST "+volumecopy.PathPull, serveImagePull(a.worker.runtime))
-	mux.HandleFunc("POST /missing-paths", servePaths(missingPaths))
+	mux.HandleFunc("POST /missing-paths", servePathQuery(a.missingPaths))
 	mux.HandleFunc("POST /path-kinds", servePaths(pathKinds))
 	mux.HandleFunc("POST /path-facts", servePathQuery(a.pathFacts))
 	mux.Handle("POST /edit-checks", serveEditChecks(a.project))

@@ -28,13 +28,15 @@ func (a *Agent) pathFacts(ctx context.Context, q api.PathQuery) map[string]*api.
 	defer cancel()
 	all, registered := make(map[string]*api.PathFacts), a.registeredPaths(ctx)
 	var measuring sync.WaitGroup // so that one huge directory does not use up the time of the others
-	for path, kind := range pathKinds(q.Paths) {
+	for path, kind := range pathKinds(a.withoutUnmounted(ctx, q.Paths)) {
 		facts := &api.PathFacts{Kind: kind, Registered: registered[path], ID: projectfiles.FileID(path)}
 		all[path] = facts
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && !isOnSharedFileSystem(path) {
-			facts.File, facts.Bytes, facts.Small = true, info.Size(), info.Size() <= hostdata.LargeSize
+		info, err := os.Stat(path)
+		if err == nil && info.Mode().IsRegular() {
+			facts.SharedFile = isOnSharedFileSystem(path)
+			facts.File, facts.Bytes, facts.Small = !facts.SharedFile, info.Size(), info.Size() <= hostdata.LargeSize
 		}
-		if kind != api.PathOther && slices.Contains(q.Measure, path) {
+		if err == nil && info.IsDir() && slices.Contains(q.Measure, path) {
 			measuring.Go(func() { facts.Small = addSizes(ctx, path, &facts.Bytes) })
 		}
 		if slices.Contains(q.Digest, path) {
@@ -42,7 +44,7 @@ func (a *Agent) pathFacts(ctx context.Context, q api.PathQuery) map[string]*api.
 		}
 	}
 	for _, path := range q.Paths {
-		if all[path] == nil && registered[path] { // it was deleted
+		if all[path] == nil && registered[path] { // it was deleted, or its disk is not mounted
 			all[path] = &api.PathFacts{Registered: true}
 		}
 	}

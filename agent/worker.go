@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
+	"github.com/miniswarm/miniswarm/internal/volume/volumehost"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -33,6 +34,7 @@ type workerParts struct {
 	attached *attachedContainers
 	reporter *statusReporter
 	recorder *taskdb.Recorder
+	copies   *volumehost.Host // may be nil
 	triggers dataplane.Triggers
 	cleanup  wakeup.Signal // sent when the engine may have objects that are no longer needed
 }
@@ -200,6 +202,7 @@ func (w *worker) runLocked(saved taskdb.Task) {
 			ctl.Drain = func(ctx context.Context) error { return w.drainUnhealthy(ctx, r) }
 			ctl.IPv6Changed = func() { r.update(func(*swarm.TaskStatus) {}) } // also for readiness and exposed ports
 			ctl.MayStart = func(ctx context.Context) error { return w.checkNoneRevived(ctx, t) }
+			w.awaitDisks(ctl, t)
 			ctl.Problem = r.showProblem
 			ctl.ListensUnhealthy = r.showListensUnhealthy
 			if saved.Readiness != nil {
@@ -218,6 +221,7 @@ func (w *worker) runLocked(saved taskdb.Task) {
 			r.advance(st.State, "resolving controller failed: this node cannot run the task")
 			r.fail(err)
 		}
+		w.copies.RememberDisks(t) // an earlier version may have started it
 		if r.run(w.ctx) {
 			w.removed(t.ID, r)
 		}

@@ -32,7 +32,9 @@ type Controller struct {
 	// may be nil.
 	Readiness *Readiness
 	Problem   func(text string)
-	// MayStart returns an error while another container must stop before this one starts. It may be nil.
+	// MayPrepare returns an error while nothing may be created for the task. It may be nil.
+	MayPrepare func() error
+	// MayStart returns an error while the container must wait, as for another one to stop. It may be nil.
 	MayStart func(context.Context) error
 	// BeforeCreate may change the mounts of a container whose image is there. It may be nil.
 	BeforeCreate func(context.Context, *Container) error

@@ -19,6 +19,11 @@ import (
 // Prepare makes the task's networks, pulls its image and creates its container. It continues with a container that
 // exists already.
 func (c *Controller) Prepare(ctx context.Context) error {
+	if c.MayPrepare != nil {
+		if err := c.MayPrepare(); err != nil {
+			return err
+		}
+	}
 	names, gateways := map[string]string{}, map[string]netip.Addr{} // by network id
 	node := c.rt.Node()
 	if err := c.checkVolumesAreFree(ctx, node); err != nil {

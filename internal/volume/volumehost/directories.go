@@ -1,7 +1,6 @@
 package volumehost
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,7 +51,15 @@ func (c *conversation) volume(ctx context.Context, name string) (volume, error) 
 		p = v.registered
 		p.File = isFile(p.Path)
 	}
-	return v.at(p), err
+	if v = v.at(p); v.host.Path != "" {
+		if v.exists && !missing(v.host.Path) {
+			c.rememberDisk(v.host.Path)
+		}
+		if absent := c.checkMounted(v.host.Path); absent != nil {
+			v.unsupported = absent.Error()
+		}
+	}
+	return v, err
 }
 
 // hostPath returns what the request says about a volume's path.
@@ -68,12 +75,12 @@ func (c *conversation) hostPath(name string) (p volumecopy.HostPath) {
 	return p
 }
 
-// at returns the volume with its data at a host path, or unchanged for none.
+// at returns the volume with its data at a host path, or unchanged for none. A link gives way to its target.
 func (v volume) at(p volumecopy.HostPath) volume {
-	dir := filepath.Clean(p.Path)
+	dir, registered := filepath.Clean(p.Path), filepath.Clean(v.registered.Path)
 	switch {
 	case p.Path == "":
-	case !filepath.IsAbs(dir), dir == "/", v.exists && filepath.Clean(v.registered.Path) != dir:
+	case !filepath.IsAbs(dir), dir == "/", v.exists && registered != dir && resolved(registered) != dir:
 		v.host = p
 		v.unsupported = fmt.Sprintf("volume %s is not the %s that its service expects; "+
 			"'miniswarm volume inspect %[1]s' shows what it is", v.name, p)
@@ -82,6 +89,10 @@ func (v volume) at(p volumecopy.HostPath) volume {
 		v.host, v.dir, v.unsupported = p, dir, ""
 		v.labels = maps.Collect(maps.All(v.labels)) // never nil
 		v.labels[labelParents] = describeParents(dir)
+		if isLink(dir) {
+			v.link, v.dir = dir, resolved(dir)
+			v.host.Path, v.host.Created = v.dir, false // the user has made the target
+		}
 	}
 	return v
 }
@@ -128,7 +139,7 @@ func isVacant(path string) bool {
 // stagingFor returns the disk with its staging directory on the file system of a host path, unless that is "".
 func (d disk) stagingFor(path string) disk {
 	if path != "" {
-		if d.staging = filepath.Clean(path); !isMountPoint(d.staging) {
+		if d.staging = resolved(path); !isMountPoint(d.staging) {
 			d.staging = existingParent(d.staging)
 		}
 	}
@@ -147,15 +158,6 @@ func existingParent(dir string) string {
 		dir = filepath.Dir(dir)
 	}
 	return dir
-}
-
-// resolved follows the links in the part of a path that exists.
-func resolved(path string) string {
-	path = filepath.Clean(path)
-	if target, err := filepath.EvalSymlinks(path); err == nil || path == filepath.Dir(path) {
-		return cmp.Or(target, path)
-	}
-	return filepath.Join(resolved(filepath.Dir(path)), filepath.Base(path))
 }
 
 func within(path, dir string) bool { return strings.HasPrefix(path+"/", dir+"/") }
@@ -209,13 +211,16 @@ func (p place) ownsDirectory(v volume) bool {
 	var last inheritance
 	moved, err := p.read(originFile, &last)
 	now, _ := identity(v.dir)
-	return v.exists && err == nil && moved && last.Identity == now && !isLink(v.dir)
+	return v.exists && err == nil && moved && last.Identity == now && v.link == ""
 }
 
 // checkReplaceable refuses a volume whose files must not or cannot be replaced, even if they are outdated.
 func (c *conversation) checkReplaceable(ctx context.Context, v volume) error {
 	if v.host.Path == "" || v.unsupported != "" {
 		return v.replaceable(c.disk)
+	}
+	if err := c.checkLink(ctx, v); err != nil {
+		return err
 	}
 	switch {
 	case isVacant(v.dir):
@@ -233,6 +238,18 @@ func (c *conversation) checkReplaceable(ctx context.Context, v volume) error {
 		return nil
 	}
 	return c.checkUnshared(ctx, v)
+}
+
+// checkStaging refuses a host path beside which no copy may be stored, not even a standby copy.
+func (c *conversation) checkStaging() error {
+	v := volume{}.at(c.hostPath(c.req.Volume))
+	if v.host.Path == "" {
+		return nil
+	}
+	if err := c.checkMounted(v.host.Path); err != nil {
+		return err
+	}
+	return c.checkLink(c.ctx, v)
 }
 
 // mayReplace reports whether the files at a host path are this volume's, or may make way for it.
@@ -254,7 +271,7 @@ func hasOtherFiles(v volume) error {
 }
 
 func (c *conversation) inspectDirectory(v volume) (volumecopy.DirectoryInfo, error) {
-	info := volumecopy.DirectoryInfo{Known: true}
+	info := volumecopy.DirectoryInfo{Known: true, CannotArrive: v.unsupported}
 	if c.disk.unsupported != "" || v.unsupported != "" {
 		return info, nil
 	}
@@ -317,6 +334,9 @@ func (v volume) checkUnmounted() error {
 
 // removeDirectory deletes the created directory of an outdated volume, if a move could replace it.
 func (c *conversation) removeDirectory(v volume) error {
+	if err := c.checkMounted(v.registered.Path); err != nil {
+		return err
+	}
 	if v = v.at(v.registered); !c.place.ownsDirectory(v) || isMountPoint(v.dir) {
 		return nil
 	}

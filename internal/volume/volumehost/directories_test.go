@@ -110,12 +110,8 @@ func TestDirectoryWithWritesOfItsOwnIsSetAside(t *testing.T) {
 
 func TestDirectoryKeepsOtherFiles(t *testing.T) {
 	for name, change := range map[string]func(directoryWorld){
-		"no volume": func(w directoryWorld) { must(w.T, w.Remove(w.Context(), "b", "db")) },
-		"recreated": func(w directoryWorld) { must(w.T, os.Rename(w.dir, w.dir+".old")) },
-		"link": func(w directoryWorld) {
-			must(w.T, os.Rename(w.dir, w.dir+".old"))
-			must(w.T, os.Symlink(w.dir+".old", w.dir))
-		},
+		"no volume":    func(w directoryWorld) { must(w.T, w.Remove(w.Context(), "b", "db")) },
+		"recreated":    func(w directoryWorld) { must(w.T, os.Rename(w.dir, w.dir+".old")) },
 		"inner volume": func(w directoryWorld) { w.bind("other", w.dir+"/logs") },
 		"outer volume": func(w directoryWorld) { w.bind("other", w.root) },
 		"other path":   func(w directoryWorld) { w.bind("db", w.dir+"2") },

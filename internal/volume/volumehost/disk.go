@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/docker/go-units"
@@ -92,18 +93,27 @@ func device(path string) uint64 {
 
 var unescapeMount = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
+// mountPoints returns a path once for each mount on it, except for mounts of the ignored types.
+func mountPoints(ignored ...string) (points []string, err error) {
+	table, err := os.ReadFile("/proc/self/mounts")
+	for line := range strings.Lines(string(table)) {
+		if fields := strings.Split(line, " "); len(fields) > 2 && !slices.Contains(ignored, fields[2]) {
+			points = append(points, unescapeMount.Replace(fields[1]))
+		}
+	}
+	return points, err
+}
+
 // mountBelow returns a mount point below a directory, or "".
 func mountBelow(dir string) (string, error) {
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return "", nil // the directory is gone, or the engine's files cannot be seen
 	}
-	table, err := os.ReadFile("/proc/self/mounts")
-	for line := range strings.Lines(string(table)) {
-		if fields := strings.Split(line, " "); len(fields) > 1 {
-			if at := unescapeMount.Replace(fields[1]); strings.HasPrefix(at, dir+"/") {
-				return at, nil
-			}
+	points, err := mountPoints()
+	for _, at := range points {
+		if strings.HasPrefix(at, dir+"/") {
+			return at, nil
 		}
 	}
 	return "", err

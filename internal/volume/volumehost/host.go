@@ -15,6 +15,7 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"path/filepath"
 	"regexp"
 	"sync/atomic"
 	"syscall"
@@ -49,14 +50,16 @@ type Host struct {
 	needsCleanup chan struct{}
 	hostData     atomic.Pointer[[]cluster.HostData]
 	registerDue  wakeup.Signal
+	disks        dataDisks
 }
 
-// New returns a host that notes paused containers in stateDir.
+// New returns a host that notes paused containers and data disks in stateDir.
 func New(engine docker.CopyEngine, stateDir string, log *slog.Logger) *Host {
 	return &Host{
 		Filled: func(string) {}, RemoveContainer: engine.Remove, registerDue: wakeup.New(),
 		engine: engine, log: log, pauser: newPauser(engine, stateDir, log), needsCleanup: wakeup.New(),
 		Space: diskspace.Of, SpaceNeeded: func() int64 { return 0 }, idle: idleTimes{byHome: map[string]*idleTime{}},
+		disks: dataDisks{dir: filepath.Join(stateDir, "disks"), waiting: map[string]map[string]uint64{}},
 	}
 }
 

@@ -70,9 +70,11 @@ func TestRestoreWritesOnlyToVacantPaths(t *testing.T) {
 	w.expect(w.root, files{"srv/app/f": "db", "home/app.conf": "conf", "disk/f": "disk"})
 }
 
-func TestRestoreFollowsNoLink(t *testing.T) {
+func TestRestoreFollowsNoRestoredLink(t *testing.T) {
 	w, ctx, outside := newDirectoryWorld(t), t.Context(), t.TempDir()
 	must(t, os.Symlink(outside, w.root+"/link"))
+	must(t, w.restore("1", usersPath("db", w.root+"/link")).Check(ctx, "db"))
+	w.fill(outside, "other")
 	w.refused(w.restore("1", usersPath("db", w.root+"/link")).Check(ctx, "db"), volumecopy.HasData)
 	outer := usersPath("db", w.dir)
 	w.refused(w.restore("1", outer, usersPath("in", w.dir+"/link/x")).Check(ctx, "in"), volumecopy.Unsupported)

@@ -1,6 +1,7 @@
 package volumehost
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 
@@ -35,7 +36,7 @@ func (p place) origin(v volume) (string, error) {
 		return "", err
 	}
 	if v.host.File || v.host.ReadOnly { // editors and builds replace these
-		return v.dir, nil
+		return cmp.Or(v.link, v.dir), nil
 	}
 	var i inheritance
 	if found, _ := p.read(originFile, &i); found && i.Identity == id {

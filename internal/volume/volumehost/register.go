@@ -33,6 +33,9 @@ func (h *Host) registerForever(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-h.registerDue:
+			for _, data := range *h.hostData.Load() {
+				h.rememberDisk(data.Path)
+			}
 		case <-again:
 		}
 		for _, data := range *h.hostData.Load() {

@@ -58,14 +58,15 @@ func (r *Restore) AtPath(p volumecopy.HostPath, bytes int64) {
 func (r *Restore) hasArrived(name string) bool {
 	p, isHostData := r.paths[name]
 	place := r.disk.place(name)
-	return isHostData && place.has(unclaimedFile) && place.activated(r.origin) && !isVacant(p.Path)
+	return isHostData && place.has(unclaimedFile) && place.activated(r.origin) && !isVacant(p.resolved)
 }
 
 // checkPath refuses a path that links in other restored data could lead elsewhere.
 func (r *Restore) checkPath(p restoredPath) error {
 	isRedirected := resolved(p.Path) != p.resolved
 	for name, other := range r.paths {
-		if isNested := name != p.Volume && within(p.Path, other.Path); isNested || isRedirected {
+		isWithin := within(p.Path, other.Path) || isLink(p.Path) && within(p.resolved, other.resolved)
+		if isNested := name != p.Volume && isWithin; isNested || isRedirected {
 			return volumecopy.Refuse(volumecopy.Unsupported, "the %s lies within other data of the backup", p)
 		}
 	}

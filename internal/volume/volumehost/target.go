@@ -22,6 +22,9 @@ func (c *conversation) serveTarget() (err error) {
 	if err := volumecopy.Compatible(c.req.Source, volumecopy.Info{Remap: c.disk.remap()}); err != nil {
 		return err
 	}
+	if err := c.checkStaging(); err != nil {
+		return err
+	}
 	old, _ := c.place.record(standby)
 	renews := c.req.Standby && old.Whole
 	if renews && old.OfOther(c.req.Source) && !c.req.Replace {
@@ -78,6 +81,9 @@ func (c *conversation) serveTarget() (err error) {
 }
 
 func (c *conversation) commit(r record, renews bool) error {
+	if r.Host.Path != "" {
+		c.rememberDisk(r.Host.Path)
+	}
 	if !c.req.Standby {
 		return c.place.write(incoming.file(), r)
 	}

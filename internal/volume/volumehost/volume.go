@@ -37,6 +37,8 @@ type volume struct {
 	exists bool
 	// dir has the files. It is the engine's mountpoint, except after [volume.at].
 	dir, mountpoint string
+	// link is the path that services mount, if that is a symbolic link to dir.
+	link string
 	// registered is the host data that the engine's volume stands for, and host the one that the leader has named.
 	registered, host volumecopy.HostPath
 	labels           map[string]string
@@ -177,7 +179,7 @@ func (v volume) mountedBy(m container.MountPoint) bool {
 		borrower, isLent := replicastore.BorrowerOf(dir)
 		return m.Name == v.name || isAdopted || isLent && borrower == v.name
 	}
-	return v.dir != "" && (within(m.Source, v.dir) || within(m.Source, resolved(v.dir)))
+	return v.dir != "" && (within(m.Source, cmp.Or(v.link, v.dir)) || within(m.Source, resolved(v.dir)))
 }
 
 // checkUnused refuses if a container that uses the volume runs.

@@ -31,6 +31,9 @@ func (p *preflight) copyOn(volume, node string) (*restorableCopy, error) {
 	if err != nil || v == nil {
 		return nil, err
 	}
+	if isPathUnusable := info.Unsupported != "" && info.Directory.CannotArrive != ""; isPathUnusable {
+		return nil, apierror.Conflict("on %s, %s", p.name(node), info.Unsupported) // an absent disk hides its copies
+	}
 	if standby := standbyOn(v, node); standby != nil && info.Copy != nil {
 		return &restorableCopy{
 			of: standby.From, transfer: info.Copy.ID, taken: info.Copy.Taken, bytes: info.Copy.Bytes,

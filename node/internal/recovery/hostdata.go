@@ -3,6 +3,7 @@ package recovery
 import (
 	"fmt"
 	"maps"
+	"path/filepath"
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -49,6 +50,9 @@ func occupiedError(paths []string) error {
 	}
 	var commands strings.Builder
 	for _, path := range paths {
+		if target, err := filepath.EvalSymlinks(path); err == nil {
+			path = target // without its link, the data would be restored to another disk
+		}
 		fmt.Fprintf(&commands, "  mv -nT '%s' '%[1]s.before-recovery'\n", strings.ReplaceAll(path, "'", `'\''`))
 	}
 	return fmt.Errorf("this machine has files at paths that the backup restores, and a recovery never overwrites "+
