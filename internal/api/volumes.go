@@ -80,6 +80,8 @@ type Transfer struct {
 	Ended   bool
 	// Error is why the transfer has ended without its result.
 	Error string `json:",omitempty"`
+	// ToDrained is set with Error if the target is drained, or is being drained.
+	ToDrained bool `json:",omitempty"`
 	// Paused is for how long a copy has paused the volume's users.
 	Paused time.Duration `json:",omitempty"`
 	// Replicas are those that were stopped. They are listed when the transfer has ended.

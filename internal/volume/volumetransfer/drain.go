@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
@@ -23,13 +24,19 @@ const maxReasons = 5
 // MoveAll begins to move the volumes that services use on a node, and chooses the targets.
 // The response includes the moves from the node that are going on already. Clients of every version repeat the request
 // until it has no moves, so it fails only when all that is left cannot move.
-func (c *Carrier) MoveAll(ctx context.Context, node string, dry bool) (api.TransferPlans, error) {
+func (c *Carrier) MoveAll(ctx context.Context, node string, dry bool) (response api.TransferPlans, err error) {
+	if n, _ := objects.FindLiveNode(c.cfg.Store.Snapshot(), strings.TrimSpace(node)); n != nil && !dry {
+		planned := c.beginDrain(ctx, n)
+		defer func() { planned(response, err) }()
+	}
 	return c.request(ctx, dry, func(p *preflight) error {
 		from, err := p.findNode(node)
 		if err != nil {
 			return err
 		}
-		if err := p.moveAll(from); len(p.response.Plans) == 0 {
+		if err := p.moveAll(from); err == nil {
+			p.turnAway(from)
+		} else if len(p.response.Plans) == 0 {
 			return err
 		}
 		return nil

@@ -50,3 +50,49 @@ func TestDrainNamesPinnedGroups(t *testing.T) {
 		}
 	})
 }
+
+func TestANodeThatIsBeingDrainedIsNoTarget(t *testing.T) {
+	inWorld(t, []string{"data"}, func(w *world) {
+		ctx := w.t.Context()
+		w.create("job", []string{"data"}, asJob) // the move waits for it
+		w.expectOn("job", "a")
+		first, err := w.leader().MoveAll(ctx, "a", false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		second := first.Plans[0].To
+		w.succeed(w.leader().MoveAll(ctx, second, false))
+		if end := w.finish(first, nil); !end.ToDrained {
+			t.Errorf("the move to %s ended as %+v", second, end)
+		}
+		w.must(cluster.RemoveOf(w.Snapshot().ServiceNamed("job")))
+		plans, err := w.leader().MoveAll(ctx, "a", false)
+		for range 3 { // the command follows its move for longer than one lease
+			time.Sleep(drainLease / 2)
+			if end := w.succeed(plans, err); end.To == second {
+				t.Fatalf("the data went to %s", second)
+			}
+		}
+		back := request{Node: "a", DryRun: true}
+		w.expectRefusal("a is being drained")(w.move(back))
+
+		time.Sleep(drainLease) // the command was killed
+		if _, err := w.move(back); err != nil {
+			t.Error(err)
+		}
+		w.succeed(w.leader().MoveAll(ctx, "a", false))
+		w.expectRefusal("a is being drained")(w.move(back))
+		w.editNode("a", func(*cluster.Node) {}) // it is drained, and activated at once
+		w.succeed(w.move(request{Node: "a"}))
+	})
+}
+
+func TestDrainsThatStartTogetherSeeEachOther(t *testing.T) {
+	for other, want := range map[string]string{"b": "c", "c": "b"} {
+		inWorld(t, []string{"data"}, func(w *world) {
+			time.AfterFunc(100*time.Millisecond, func() { _, _ = w.leader().MoveAll(w.t.Context(), other, false) })
+			w.succeed(w.leader().MoveAll(w.t.Context(), "a", false))
+			w.expectOn("db", want)
+		})
+	}
+}

@@ -129,6 +129,9 @@ func (p *preflight) checkMoveTarget(c volumeSet, to string) (free int64, err err
 	if err := p.usable(to); err != nil {
 		return 0, err
 	}
+	if slices.Contains(p.draining, to) {
+		return 0, apierror.Conflict("%s is being drained; choose another node, or interrupt that command", p.name(to))
+	}
 	if err := p.checkReplicaVolumes(c, to); err != nil {
 		return 0, err
 	}

@@ -38,7 +38,8 @@ func (p *preflight) inPlaceOfRival(volume, node string) (*restorableCopy, error)
 		return own, nil
 	default:
 		return nil, apierror.Conflict("the data on %s can replace one volume %s, but there are several (%s); "+
-			"remove the others with 'miniswarm volume rm --node NODE %[2]s'", p.name(node), volume, p.names(nodes))
+			"save the others with 'miniswarm volume export', and delete their data with "+
+			"'miniswarm volume rm --node NODE %[2]s'", p.name(node), volume, p.names(nodes))
 	}
 }
 

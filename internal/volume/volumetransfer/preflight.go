@@ -37,6 +37,8 @@ type preflight struct {
 	now  time.Time
 	ids  cluster.IDs
 	dry  bool
+	// draining has the nodes that are being drained, although they may still be active.
+	draining []string
 	// inspect asks a node about a volume, once in a request.
 	inspect func(node, volume string) (volumecopy.Info, error)
 
@@ -76,7 +78,7 @@ func (c *Carrier) preflights(ctx context.Context, dry bool) func(*cluster.Snapsh
 			}
 			return r.info, r.err
 		}
-		return &preflight{snap: snap, now: c.cfg.Now(), ids: c.cfg.IDs, dry: dry, inspect: inspect}
+		return &preflight{snap: snap, now: c.cfg.Now(), ids: c.cfg.IDs, dry: dry, inspect: inspect, draining: c.draining(snap)}
 	}
 }
 

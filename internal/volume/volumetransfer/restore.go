@@ -155,7 +155,7 @@ func (p *preflight) beginRestore(c volumeSet, to string, own, force bool) error 
 			taken = false
 		case taken && !force:
 			return apierror.Conflict("%[1]s has a volume %[2]s of its own besides the copy; to replace its data, "+
-				"add --force; to continue with it, run 'miniswarm volume rm --spare --node %[1]s %[2]s' first",
+				"add --force; to continue with it, first delete the copy: 'miniswarm volume rm --spare --node %[1]s %[2]s'",
 				p.name(to), name)
 		case taken:
 			p.notef("The data that %s has in volume %s now is replaced.", p.name(to), name)

@@ -30,6 +30,7 @@ func (c *Carrier) Status(ctx context.Context, id string) (api.Transfer, error) {
 	if err != nil {
 		return api.Transfer{}, err
 	}
+	c.renewDrains(id)
 	status := api.Transfer{ID: id}
 	var t cluster.VolumeTransfer
 	var first *cluster.Volume
@@ -49,6 +50,9 @@ func (c *Carrier) Status(ctx context.Context, id string) (api.Transfer, error) {
 	status.Kind, status.Step, status.From, status.To = t.Kind, t.Step, nodename.In(snap, t.From), nodename.In(snap, t.To)
 	status.FromRemoved = snap.Node(t.From) == nil
 	status.Ended, status.Error, status.Paused = !t.Ended.IsZero(), t.Error, t.Paused
+	if to := snap.Node(t.To); to != nil && t.Error != "" {
+		status.ToDrained = to.Spec.Availability == swarm.NodeAvailabilityDrain || slices.Contains(c.draining(snap), to.ID)
+	}
 	if status.Ended {
 		status.Replicas = replicasAfter(snap, t, c.cfg.Now())
 		return status, nil

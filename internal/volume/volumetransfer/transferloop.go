@@ -49,9 +49,10 @@ type Carrier struct {
 	wake   wakeup.Signal
 	copies chan struct{} // has an element for each transfer that makes its first copy
 
-	mu    sync.Mutex
-	work  map[workKey]*work // guarded by mu, as are the attempts in it
-	early []EarlyExpiry     // guarded by mu
+	mu     sync.Mutex
+	work   map[workKey]*work // guarded by mu, as are the attempts in it
+	drains map[string]drain  // by node id; guarded by mu
+	early  []EarlyExpiry     // guarded by mu
 }
 
 // workKey names a step of a transfer, or the leftover of a transfer in one volume.
@@ -70,7 +71,10 @@ type work struct {
 
 // New returns a Carrier.
 func New(cfg Config) *Carrier {
-	return &Carrier{cfg: cfg, wake: wakeup.New(), copies: make(chan struct{}, maxCopies), work: map[workKey]*work{}}
+	return &Carrier{
+		cfg: cfg, wake: wakeup.New(), copies: make(chan struct{}, maxCopies), work: map[workKey]*work{},
+		drains: map[string]drain{},
+	}
 }
 
 // Run carries out transfers until ctx ends. Only the leader runs it.

@@ -33,8 +33,9 @@ const (
 	managerTimeout = time.Minute
 )
 
-// followPlans shows the progress of transfers, and reports their ends.
-func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet bool) error {
+// followPlans shows the progress of transfers, and reports their ends. If the caller retargets, it is no error that
+// a move has lost its target to a drain.
+func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet, retargets bool) error {
 	var errs []error
 	for i, plan := range plans {
 		if plan.ID == "" {
@@ -57,6 +58,10 @@ func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet bo
 		if err != nil {
 			fmt.Fprint(dc.Err(), stoppedWaitingText(plans[i:]))
 			return errors.Join(append(errs, err)...)
+		}
+		if t.ToDrained && retargets {
+			fmt.Fprintf(dc.Out(), "The move of %s needs another target: %s.\n", volumesText(t.Volumes), t.Error)
+			continue
 		}
 		errs = append(errs, reportEnd(dc.Out(), t, plan.Done))
 	}
@@ -129,8 +134,12 @@ func reportEnd(out io.Writer, t api.Transfer, earlier bool) error {
 	fmt.Fprintf(out, "The data of %s is now on %s.\n", volumes, t.To)
 	err := reportReplicas(out, t, t.To)
 	if !t.FromRemoved {
-		fmt.Fprintf(out, "What is left on %s is outdated, and no replica uses it. To remove it, run:\n"+
-			"    miniswarm volume rm --outdated %s\n", t.From, strings.Join(t.Volumes, " "))
+		lost := "that earlier state"
+		if t.Kind == cluster.TransferRestore {
+			lost = "it, with all writes that the copy lacks"
+		}
+		fmt.Fprintf(out, "What is left on %s is outdated, and no replica uses it. To delete %s, run:\n"+
+			"    miniswarm volume rm --outdated %s\n", t.From, lost, strings.Join(t.Volumes, " "))
 	}
 	return err
 }

@@ -104,7 +104,7 @@ func (o *transferOptions) run(ctx context.Context, dc CLI, route api.Route, args
 	if o.detach {
 		return nil
 	}
-	return followPlans(ctx, dc, response.Plans, o.quiet)
+	return followPlans(ctx, dc, response.Plans, o.quiet, false)
 }
 
 func cancelTransfer(ctx context.Context, dc CLI, name string, detach bool) error {
@@ -141,7 +141,7 @@ func MoveAll(ctx context.Context, dc CLI, node string, dryRun bool) error {
 		if dryRun || len(response.Plans) == 0 {
 			return nil
 		}
-		if err := followPlans(ctx, dc, response.Plans, false); err != nil {
+		if err := followPlans(ctx, dc, response.Plans, false, true); err != nil {
 			return err
 		}
 	}
