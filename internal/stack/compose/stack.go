@@ -32,6 +32,7 @@ type Stack struct {
 	dotEnvErr     error           // why the file .env could not be read
 	isTooLarge    bool            // a file of variables is beyond a limit
 	namesProject  bool            // the user has not set COMPOSE_PROJECT_NAME
+	hasDirName    bool            // the user has not named the stack
 	lacksVariable bool            // the files ask for a variable that env does not have
 
 	documents []*document

@@ -90,7 +90,7 @@ func (s *Stack) chooseName() {
 	s.Project = loader.NormalizeProjectName(cmp.Or(s.env[projectName], inFiles.value, filepath.Base(s.opts.Dir)))
 	// In Compose the variable wins. That would deploy a stack of an earlier release a second time, with empty volumes.
 	s.Name = cmp.Or(s.opts.Name, inFiles.value, s.env[projectName])
-	if s.Name == "" && s.opts.NameAfterDir {
+	if s.hasDirName = s.Name == "" && s.opts.NameAfterDir; s.hasDirName {
 		s.Name = loader.NormalizeProjectName(filepath.Base(s.opts.Dir))
 	}
 	if other := s.env[projectName]; s.opts.Name == "" && other != "" && other != s.Name {
@@ -102,6 +102,9 @@ func (s *Stack) chooseName() {
 		s.env[projectName] = cmp.Or(s.Name, loader.NormalizeProjectName(filepath.Base(s.opts.Dir)))
 	}
 }
+
+// IsNamedAfterDir reports whether a stack has its directory's name for lack of another.
+func IsNamedAfterDir(s *Stack) bool { return s.hasDirName }
 
 // substitute replaces the variables of a text.
 func (s *Stack) substitute(budget *inputfile.Budget, text string, lookup template.Mapping) (string, error) {

@@ -39,6 +39,8 @@ type facts struct {
 	// oldNames.
 	deployed map[string]swarm.Service
 	oldNames map[string]string
+	// hasOtherDirectory is set if the stack is known to have been last deployed from another path.
+	hasOtherDirectory bool
 	// tasks has the tasks of those services whose plan depends on them, by the service's id.
 	tasks map[string][]swarm.Task
 	// writtenData has the replica volumes that the deployment may be unable to pass on, by the service's name.
@@ -88,11 +90,16 @@ func filterOf(stack string) filters.Args {
 	return filters.NewArgs(filters.Arg("label", compose.LabelStack+"="+stack))
 }
 
-// pruned returns the services that --prune removes: those that the Compose files no longer have.
+// pruned returns the services that --prune removes.
 func (f *facts) pruned() []swarm.Service {
 	if !f.Prune {
 		return nil
 	}
+	return f.lacking()
+}
+
+// lacking returns the services that the Compose files no longer have.
+func (f *facts) lacking() []swarm.Service {
 	gone := maps.Clone(f.deployed)
 	for _, svc := range f.specs.Services {
 		delete(gone, svc.Name)

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,8 +13,10 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
@@ -62,6 +65,10 @@ func imageName(ref string) string { return path.Base(repository(ref)) }
 
 // checkProject names the signs of another project. It refuses if data is at stake and a second sign agrees.
 func (p *planner) checkProject() {
+	if err := p.checkDirectory(); err != nil {
+		p.refuse(err)
+		return
+	}
 	s := findSigns(p.deployed, p.declared)
 	lines := s.handovers
 	if len(s.lacking) > 0 {
@@ -88,6 +95,56 @@ func (p *planner) checkProject() {
 			"Check the stack's name, the directory and the env file. If they are right, add "+
 			"--force.", strings.Join(lines, "\n"))
 	p.refuse(err)
+}
+
+// directoryMark begins the digest of the project's path. The history carries it among the digests of the notes.
+const directoryMark = "p"
+
+// compareDirectory compares the project's path with that of the last deployment, and records it for the next.
+func (d *deployment) compareDirectory(known []string) {
+	own := directoryMark + digestOf(d.projectDir(), "")[len(directoryMark):]
+	isOther := func(digest string) bool { return strings.HasPrefix(digest, directoryMark) && digest != own }
+	d.hasOtherDirectory = slices.ContainsFunc(known, isOther)
+	// A first digest could raise the cluster's feature level, which an unchanged deployment must not do.
+	if len(known) > 0 || len(d.deployed) == 0 {
+		d.release.notes.add(own)
+	}
+}
+
+// checkDirectory refuses a project that has only its directory's name in common with the stack.
+func (p *planner) checkDirectory() error {
+	if !p.hasOtherDirectory || !compose.IsNamedAfterDir(p.stack) || p.Force {
+		return nil
+	}
+	var deployed []swarm.ServiceSpec
+	for _, svc := range p.deployed {
+		deployed = append(deployed, svc.Spec)
+	}
+	was, is := entryPoints(deployed), entryPoints(p.declared)
+	if len(was) == 0 || len(is) == 0 || slices.ContainsFunc(is, func(e string) bool { return slices.Contains(was, e) }) {
+		return nil
+	}
+	return advice.Add(fmt.Errorf("stack %s was deployed from another directory, and appears to be a different "+
+		"project: it has %s, but these files have %s", p.name, shortList(was), shortList(is)),
+		"They would replace its services and get its volumes, because a stack is named after its directory by default.\n"+
+			"Give this project its own name, with 'name:' in the file or as the command's argument. "+
+			"If it is the same project, use the name %s.", p.name)
+}
+
+// entryPoints returns the domains and published ports of services.
+func entryPoints(services []swarm.ServiceSpec) (all []string) {
+	for _, spec := range services {
+		for _, d := range domain.Of(&spec) {
+			all = append(all, d.URL())
+		}
+		for _, p := range cmp.Or(spec.EndpointSpec, &swarm.EndpointSpec{}).Ports {
+			if p.PublishedPort != 0 {
+				all = append(all, fmt.Sprintf("port %d/%s", p.PublishedPort, cluster.Transport(p)))
+			}
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 // checkClaims refuses domains and ports that are taken, before images are built and pushed under a name that may be

@@ -58,6 +58,7 @@ func makePlan(f *facts) plan {
 	p.checkExternalVolumes()
 	p.checkExternalObjects()
 	p.checkProject()
+	p.checkSecondWriters()
 	p.addFileLines()
 	p.addProblems()
 	var steps []deployStep
