@@ -59,13 +59,18 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 		for _, t := range tasks {
 			if a.worker.replicas != nil {
 				warnings = append(warnings, a.worker.replicas.Warnings(t.ID)...)
+				notes = append(notes, a.worker.replicas.Notes(r.Context(), t.ID)...)
 			}
 		}
 	}
 	distinct := func(texts []string) []string { return slices.Compact(slices.Sorted(slices.Values(texts))) }
 	var response any = distinct(slices.Concat(warnings, notes))
 	if r.URL.Query().Get("notes") == "apart" {
-		response = api.ReplicaWarnings{Warnings: distinct(warnings), Notes: distinct(notes), Closed: closed, Taken: taken}
+		apart := api.ReplicaWarnings{Warnings: distinct(warnings), Notes: distinct(notes), Closed: closed, Taken: taken}
+		if a.worker.replicas != nil {
+			apart.SetAside = a.worker.replicas.ReplacedWrites(r.Context(), r.PathValue("id"))
+		}
+		response = apart
 	}
 	_ = json.NewEncoder(w).Encode(response) // the leader tolerates a missing response
 }

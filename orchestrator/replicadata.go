@@ -138,8 +138,8 @@ func assignReplicaVolumes(tx *draft, s *service, t *cluster.Task, node string) *
 	slot := replicadata.SlotOf(tx.snap, s.obj, t.Slot, node)
 	if s.mode == replicated {
 		replicadata.Assign(tx.snap, s.obj, &next, slot, node)
-	} else if h := replicadata.Holder(tx.snap, s.obj, slot); h != nil && replicadata.OwnerName(h) != s.obj.Spec.Name {
-		replicadata.PassOn(h, &next, slot) // a global service finds its volumes by name, unless it was renamed
+	} else if h := replicadata.Holder(tx.snap, s.obj, slot); h != nil {
+		replicadata.PassOn(h, &next, slot)
 	}
 	return tx.setReplicaVolumes(t, &next)
 }

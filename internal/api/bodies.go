@@ -89,7 +89,8 @@ type WarningsResponse struct {
 	// URLs are the addresses of the service's domains.
 	URLs []string `json:",omitempty"`
 	// Closed has the published ports at which the nodes know that no replica can be reached.
-	Closed []swarm.PortConfig `json:",omitempty"`
+	Closed   []swarm.PortConfig `json:",omitempty"`
+	SetAside []SetAside         `json:",omitempty"`
 }
 
 // ServiceWarning is something that is wrong with a running service, and that only its nodes know.

@@ -14,7 +14,11 @@ type ReplicaWarnings struct {
 	Notes []string `json:",omitempty"`
 	// Closed has a published port once for each replica that does not listen on it. Another program holds Taken ones.
 	Closed, Taken []swarm.PortConfig `json:",omitempty"`
+	SetAside      []SetAside         `json:",omitempty"`
 }
+
+// SetAside is a volume with writes to the path Target that a replica has lost to the start of a task.
+type SetAside struct{ TaskID, Target, Volume string }
 
 // UnmarshalJSON also reads the plain list of warnings that nodes before 0.7 send.
 func (w *ReplicaWarnings) UnmarshalJSON(data []byte) error {

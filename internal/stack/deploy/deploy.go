@@ -96,6 +96,9 @@ func (d *deployment) run(ctx context.Context) error {
 	err := d.release.record(ctx, d, func(ctx context.Context) error {
 		return adviseBuild(d.planAndApply(ctx), d.reused)
 	})
+	if err == nil && !d.Detach {
+		d.release.printSetAside(ctx)
+	}
 	switch {
 	case err != nil && d.stopped != nil:
 		return advice.Add(err, "Compose's containers stay stopped. %s", takeover.WayBack(d.name, *d.stopped))

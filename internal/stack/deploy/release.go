@@ -259,6 +259,7 @@ func (r *release) undo(ctx context.Context, failure error, quiet bool) error {
 		return timeout.Explained{Err: Interrupted(fmt.Sprintf("Any changes that the rollback has sent continue; "+
 			"to finish it, run 'miniswarm stack rollback %s %d'.", r.stack, to))}
 	default:
+		r.printSetAside(ctx)
 		return timeout.Explained{Err: fmt.Errorf("the rollback to release %d did not succeed either: %w", to, err)}
 	}
 	return r.withNextStep(ctx, err, deployAgain)

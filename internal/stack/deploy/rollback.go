@@ -100,6 +100,9 @@ func (b *rollback) run(ctx context.Context) (err error) {
 		return nil
 	}
 	report, err := r.run(ctx, false, func(ctx context.Context) error { return b.wait(ctx, r) })
+	if err == nil && b.request.Undo == "" { // otherwise the failed deployment reports for both
+		r.printSetAside(ctx)
+	}
 	switch {
 	case report.State == cluster.ReleaseFailed && r.overtakenBy == 0:
 		return r.withSummary(ctx, err, fmt.Sprintf("Deploy a fix, or choose a release from 'miniswarm stack history %s' "+

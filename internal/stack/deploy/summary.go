@@ -144,11 +144,13 @@ func (r *release) withSummary(ctx context.Context, err error, next string) error
 	return r.withNextStep(ctx, advice.Add(err, "%s", line), next)
 }
 
-// withNextStep ends an error with what visitors get now, unless that is the failure, and the next step.
+// withNextStep ends an error with the writes that were set aside, what visitors get now, unless that is the failure,
+// and the next step.
 func (r *release) withNextStep(ctx context.Context, err error, next string) error {
 	if len(r.outcome.Broken) == 0 {
 		next = strings.TrimSpace(r.domainStatus(ctx) + "\n" + next)
 	}
+	next = strings.TrimSpace(r.setAside(ctx) + "\n" + next)
 	return timeout.Explained{Err: advice.Add(err, "%s", next)}
 }
 

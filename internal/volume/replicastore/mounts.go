@@ -94,8 +94,8 @@ func hasVolume(mounts []container.MountPoint, name string) bool {
 
 // taskContainer is a container that has started.
 type taskContainer struct {
-	id     string
-	mounts []replicaMount
+	id, image string
+	mounts    []replicaMount
 	// hasRun is set if its task was live while this daemon ran.
 	hasRun atomic.Bool
 }
@@ -105,7 +105,7 @@ func (s *Store) Started(t *cluster.Task, have container.InspectResponse) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.containers[t.ID] == nil {
-		s.containers[t.ID] = &taskContainer{id: have.ID, mounts: mountsOf(t, have)}
+		s.containers[t.ID] = &taskContainer{id: have.ID, image: have.Image, mounts: mountsOf(t, have)}
 		s.Wake()
 	}
 }

@@ -40,6 +40,9 @@ func (s *Store) Prepare(ctx context.Context, t *cluster.Task, want *docker.Conta
 			mounts = append(mounts, mount.Mount{Type: mount.TypeVolume, Target: path.Join("/", target)})
 		}
 	}
+	if mounts, err = s.addUndeclared(ctx, t, mounts); err != nil {
+		return err
+	}
 	for i, spec := range slices.Clone(mounts) {
 		m, ok := mountOf(t, spec, image)
 		hasTemplate := m.isFile() && indexOfTarget(t.Spec.ContainerSpec.Mounts, m.target) < 0
@@ -122,6 +125,13 @@ func (s *Store) BeforeStart(ctx context.Context, t *cluster.Task, have container
 	for _, m := range mounts {
 		if m.legacyDir != "" {
 			return fmt.Errorf("the container lacks volume %s: %w", m.name, cerrdefs.ErrNotFound)
+		}
+		if isUndeclared, err := s.isUndeclared(ctx, m, have.Image); err != nil {
+			return err
+		} else if isUndeclared { // its last writer may have stopped without saving anything
+			if stays, err := s.volume(m.name).staysMounted(ctx, m); !stays {
+				return fmt.Errorf("data in %s: %w", m.target, cmp.Or(err, error(cerrdefs.ErrNotFound)))
+			}
 		}
 		if borrowed, err := s.volume(m.name).borrow(ctx, m, containers); err != nil {
 			return fmt.Errorf("mount %s: %w", m.target, err)

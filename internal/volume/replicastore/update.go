@@ -162,6 +162,9 @@ func (v *replicaVolume) merge(ctx context.Context, m replicaMount, seeds []strin
 		warn("%s keeps code that an earlier image's container wrote, such as %q, so that code stays old unless the "+
 			"image updates it", m.target, code)
 	}
+	if len(next.Listing) <= 1 && len(old[0]) > 1 { // a listing includes its root
+		return nil // the image has given up the directory, which is no request to delete its files
+	}
 	result := projectmounts.Merge(ctx, data, old, next)
 	if result.Obstacle != "" {
 		warn("the image's changes in %s are NOT deployed to its volume: %s", m.target, result.Obstacle)

@@ -23,6 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 const (
@@ -128,7 +129,11 @@ func ForService(
 		warnings = append(warnings, api.ServiceWarning{Nodes: slices.Compact(nodes[m]), Message: m, Note: isNote[m]})
 	}
 	closed := closedPorts(svc.Endpoint.Ports, running, reports)
-	return api.WarningsResponse{Warnings: warnings, URLs: domain.URLs(domains), Closed: closed}
+	var setAside []api.SetAside
+	for _, r := range reports {
+		setAside = append(setAside, r.SetAside...)
+	}
+	return api.WarningsResponse{Warnings: warnings, URLs: domain.URLs(domains), Closed: closed, SetAside: setAside}
 }
 
 // closedPorts returns the ports on which no running replica listens, or that other programs hold on all nodes.
@@ -147,11 +152,11 @@ func closedPorts(ports []swarm.PortConfig, running int, reports []api.ReplicaWar
 }
 
 // nodesWithWarnings returns the nodes that may have warnings about a service: all for ports in the routing mesh, and
-// otherwise those with replicas.
+// otherwise those with replicas or their volumes.
 func nodesWithWarnings(snap *cluster.Snapshot, svc *cluster.Service, inMesh bool) (ids []string) {
 	hasReplica := make(map[string]bool)
 	for t := range snap.TasksOfService(svc.ID) {
-		hasReplica[t.NodeID] = hasReplica[t.NodeID] || t.Running()
+		hasReplica[t.NodeID] = hasReplica[t.NodeID] || t.Running() || replicadata.Holds(t)
 	}
 	for n := range snap.Nodes() {
 		if n.Status.State == swarm.NodeStateReady && (inMesh || hasReplica[n.ID]) {
