@@ -74,7 +74,7 @@ func leftToRemove(was swarm.Info) string {
 		// A clone reports the original's ID until the leader has refused it, which needs a connection.
 		text += "                           (not if this machine is a clone of that node)\n"
 	}
-	return text + `  images and volumes       docker image rm, docker volume rm
+	return text + `  images and volumes       docker image rm, docker volume rm (deletes their data)
   the running daemon       miniswarm stop; systemctl disable miniswarm
   miniswarm and its files  apt purge miniswarm, dnf remove miniswarm or
                            make uninstall; then rm -rf /var/lib/miniswarm

@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // This file has the advice that a command prints when a service does not converge. The advice depends on the command:
@@ -130,6 +131,9 @@ func (w Waiter) downtimeHint(svc swarm.Service, tasks []swarm.Task) string {
 	since := cmp.Or(w.Since, *svc.UpdateStatus.StartedAt)
 	stopped, serving := false, false
 	for _, t := range tasks {
+		if t.Labels[replicadata.LabelPaths] != "" { // a VOLUME of the image, whose last writes start-first would lose
+			return ""
+		}
 		stopped = stopped || t.Status.State == swarm.TaskStateShutdown && t.UpdatedAt.After(since)
 		serving = serving || isRunning(t) && t.CreatedAt.Before(since)
 	}

@@ -52,7 +52,7 @@ func (c candidate) howToUnite() string {
 			"service the constraint node.hostname==NODE; then deploy again"
 	}
 	return move + "to keep only one volume of a name, scale its services to 0, save the others with " +
-		"'miniswarm volume export', and run 'miniswarm volume rm --node NODE VOLUME'; then deploy again"
+		"'miniswarm volume export', and delete their data with 'miniswarm volume rm --node NODE VOLUME'; then deploy again"
 }
 
 // demand returns the tasks for which the candidate needs capacity.

@@ -62,7 +62,7 @@ func Risk(old, next swarm.ServiceSpec, target string, hasOldNode bool) string {
 			Feature.Level.MinVersion() + ", where it replaces the data; upgrade them first"
 	case IsEditedFile(was, is):
 		return "so the project's changed file is NOT deployed; to replace the data, mount the file with :ro, or " +
-			"remove its volume while the service is scaled to 0"
+			"remove its volume while the service is scaled to 0, which deletes what tasks wrote"
 	}
 	return ReplacementRisk(old, next, hasOldNode)
 }
@@ -139,6 +139,7 @@ func RollbackWarnings(snap *cluster.Snapshot, svc *cluster.Service, to swarm.Ser
 
 // HowToStartAfresh returns the advice for a replica volume that keeps a new version from arriving.
 func HowToStartAfresh(service, volume string) string {
-	return fmt.Sprintf("to delete the data and start afresh, run 'miniswarm service scale %s=0' and "+
-		"'miniswarm volume rm --force %s', and scale it back", service, volume)
+	return fmt.Sprintf("starting afresh deletes ALL data in the volume, including any uploads and settings: to do so, "+
+		"run 'miniswarm service scale %s=0', save the data with 'miniswarm volume export %s -o FILE', "+
+		"run 'miniswarm volume rm --force %[2]s', and scale it back", service, volume)
 }

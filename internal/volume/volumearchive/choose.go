@@ -119,7 +119,8 @@ func elsewhere(snap *cluster.Snapshot, name, node string) string {
 	}
 	onNode := func(c cluster.SpareCopy) bool { return c.Node == node }
 	if v := snap.Volume(name); v != nil && slices.ContainsFunc(v.Copies, onNode) { // the move would take the copy
-		advice = fmt.Sprintf("'miniswarm volume rm --spare --node %s %s', and then %s", here, name, advice)
+		advice = fmt.Sprintf("'miniswarm volume rm --spare --node %s %s', which deletes the standby copy, and then %s",
+			here, name, advice)
 	}
 	return fmt.Sprintf("Volume %s also has data on %s, and replicas that use it there stay there. "+
 		"To abandon that and continue with the imported data, run %s'.", name, names(snap, others), advice)

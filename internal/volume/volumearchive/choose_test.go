@@ -109,9 +109,9 @@ func TestAnImportBecomesCurrent(t *testing.T) {
 func TestAnImportSaysHowToUseItsData(t *testing.T) {
 	standby := &cluster.Volume{Copies: []cluster.SpareCopy{{Node: "b", From: "a"}}}
 	for want, snap := range map[string]*cluster.Snapshot{
-		"run 'miniswarm volume move db b --from-copy'":         state(t, "a", "a", nil),
-		"run 'miniswarm volume move db b --from-copy --force'": state(t, "a", "", nil),
-		"rm --spare --node b db', and then":                    state(t, "a", "a", standby),
+		"run 'miniswarm volume move db b --from-copy'":                      state(t, "a", "a", nil),
+		"run 'miniswarm volume move db b --from-copy --force'":              state(t, "a", "", nil),
+		"rm --spare --node b db', which deletes the standby copy, and then": state(t, "a", "a", standby),
 	} {
 		if got := elsewhere(snap, "db", "b"); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)

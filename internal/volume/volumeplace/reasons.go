@@ -61,7 +61,7 @@ func placesText(snap *cluster.Snapshot, places []Place) string {
 // ambiguous says that several nodes have a volume of the name.
 func (d *decision) ambiguous(name string, nodes []string) string {
 	const choose = "choose one with the constraint node.hostname==NODE"
-	advice := choose + ", or remove the others with 'miniswarm volume rm --node NODE " + name + "'"
+	advice := choose + ", or delete the others and their data with 'miniswarm volume rm --node NODE " + name + "'"
 	for _, id := range nodes {
 		if how := HowToGoOn(d.snap, nil, Place{name, id}); how != "" {
 			advice = nodeName(d.snap, id) + " is not responding, but " + how

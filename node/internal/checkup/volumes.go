@@ -79,7 +79,8 @@ func fullDisks(l *volumelist.List) (found []doctor.Finding) {
 			})
 		}
 		if i := slices.IndexFunc(entries, outdated); i >= 0 {
-			hint = fmt.Sprintf("Run 'miniswarm volume rm --outdated %s', or enlarge the disk.", entries[i].Name)
+			hint = fmt.Sprintf("Enlarge the disk, or run 'miniswarm volume rm --outdated %s'. That deletes the data from "+
+				"before its move, including any writes that a failover left behind.", entries[i].Name)
 		}
 		found = append(found, report(volumesCheck, hint, "a disk of %s has %s free of %s; it holds %s", largest.Node,
 			volumelist.Bytes(largest.Disk.Free), volumelist.Bytes(largest.Disk.Total),
@@ -126,8 +127,9 @@ func repeatedNames(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.F
 				"volume %s is listed on %d nodes: %s%s", name, len(entries), someOf(entries, placeText),
 				volumeplace.RejoinHint(snap, name)))
 		default:
-			found = append(found, doctor.Bad(volumesCheck, fmt.Sprintf("Find out which data is right, and remove the "+
-				"other: 'miniswarm volume rm --node NODE %s'. If both are needed, give them different names.", name),
+			found = append(found, doctor.Bad(volumesCheck, fmt.Sprintf("Find out which data is right, and delete the "+
+				"other with all that was written to it: 'miniswarm volume rm --node NODE %s'. "+
+				"If both are needed, give them different names.", name),
 				"volume %s is on %d nodes, each with its own data: %s%s", name, len(entries), someOf(entries, placeText),
 				volumeplace.RejoinHint(snap, name)))
 		}
