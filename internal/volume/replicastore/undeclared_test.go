@@ -14,15 +14,15 @@ func (withoutImageVolumes) ImageVolumes(context.Context, string) ([]string, erro
 
 func TestAnUndeclaredVolumeStaysIfItHasData(t *testing.T) {
 	for name, c := range map[string]struct{ target, savedAtStop, image, want string }{
-		"the image has nothing there": {"/data", "dump=1", "", "a.txt=1 dump=1"},
-		"the image's changes arrive":  {"/data", "dump=1", "a.txt=2", "a.txt=2 dump=1"},
+		"the image has nothing there": {"/data", "dump=1", "", "a.py=1 dump=1"},
+		"the image's changes arrive":  {"/data", "dump=1", "a.py=2", "a.py=2 dump=1"},
 		"unwritten":                   {"/data", "", "", ""},
 		"cache":                       {"/cache", "dump=1", "", ""},
 		"uploaded file":               {"/app.db", "content=2", "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n, ctx := newNode(t, c.target), t.Context()
-			n.start("old", map[bool]string{false: "a.txt=1", true: "content=1"}[n.isFile])
+			n.start("old", map[bool]string{false: "a.py=1", true: "content=1"}[n.isFile])
 			n.store.cfg.Engine = withoutImageVolumes{n}
 			task, want := n.assign("new", c.image)
 			create := func() {
@@ -50,4 +50,15 @@ func TestAnUndeclaredVolumeStaysIfItHasData(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAnImageWithoutTheDirectoryDeletesNothing(t *testing.T) {
+	n := newNode(t, "/data")
+	n.start("first", "a.py=1")
+	n.write(n.data(), "dump=1")
+	n.end("first")
+	n.start("second", "a.py=1 added.py=1")
+	n.end("second")
+	n.start("third", "")
+	n.expect(n.data(), "a.py=1 added.py=1 dump=1")
 }

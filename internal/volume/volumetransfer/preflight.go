@@ -78,7 +78,9 @@ func (c *Carrier) preflights(ctx context.Context, dry bool) func(*cluster.Snapsh
 			}
 			return r.info, r.err
 		}
-		return &preflight{snap: snap, now: c.cfg.Now(), ids: c.cfg.IDs, dry: dry, inspect: inspect, draining: c.draining(snap)}
+		return &preflight{
+			snap: snap, now: c.cfg.Now(), ids: c.cfg.IDs, dry: dry, inspect: inspect, draining: c.draining(snap),
+		}
 	}
 }
 
