@@ -133,7 +133,8 @@ func (v *replicaVolume) create(ctx context.Context, m replicaMount) (record, err
 	case err != nil:
 		return r, err
 	case len(have.Options) > 0, cmp.Or(have.Labels[stacklabel.Key], r.Stack) != r.Stack:
-		return r, fmt.Errorf("volume %s has driver options or belongs to another stack; remove it", v.name)
+		return r, fmt.Errorf("volume %s has driver options or belongs to another stack; save its data, and remove it",
+			v.name)
 	case r == old:
 		return r, nil
 	}
@@ -203,8 +204,8 @@ func (v *replicaVolume) linkFile() error {
 		err = errors.New("it is not a regular file")
 	}
 	if err != nil {
-		return fmt.Errorf("volume %s must have the file %q; import an archive with it, or remove the volume: %w",
-			v.name, projectfiles.Root, err)
+		return fmt.Errorf("volume %s must have the file %q; import an archive with it, or delete the volume "+
+			"and its data: %w", v.name, projectfiles.Root, err)
 	}
 	return os.Rename(link, v.path(mountedFile))
 }

@@ -11,7 +11,7 @@ import (
 
 // Fingerprint sums up the files of a tree, to tell later whether it has changed. It is empty if the tree could not be
 // read completely. Directories, sockets and devices hold no data, and do not count.
-type Fingerprint string
+type Fingerprint = string
 
 // Changed reports whether a tree may have changed between two fingerprints. Without one of them, it may have.
 func Changed(then, now Fingerprint) bool { return then == "" || then != now }
@@ -61,5 +61,5 @@ func fingerprint(ctx context.Context, dir string, add func(*walker, *node, io.Wr
 	if w.walk(dir) != nil || w.Unsteady > 0 {
 		return ""
 	}
-	return Fingerprint(fmt.Sprintf("%x", sum.Sum128().Bytes()))
+	return fmt.Sprintf("%x", sum.Sum128().Bytes())
 }

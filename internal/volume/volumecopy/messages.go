@@ -3,8 +3,6 @@ package volumecopy
 import (
 	"slices"
 	"time"
-
-	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
 
 // This file has the data types that the leader and nodes exchange to move, copy, export and import volumes. A pass is
@@ -38,8 +36,8 @@ type Info struct {
 	// Origin identifies the volume, to distinguish it from a later one with the same name. Moves and restores preserve
 	// the origin. An imported volume inherits the origin of the volume that it replaces.
 	Origin string `json:",omitempty"`
-	// Ancestors are the files that the data's moves have left on their sources. The data has all their writes.
-	Ancestors []treecopy.Fingerprint `json:",omitempty"`
+	// Ancestors are the fingerprints of what the data's moves have left on their sources. It has all their writes.
+	Ancestors []string `json:",omitempty"`
 	// MayExpire is set in the last pass of a move, for the volume of one of several replicas.
 	MayExpire bool `json:",omitempty"`
 	// Users are the containers that mount the volume, running or not.

@@ -92,7 +92,7 @@ func (v volume) replaceable(d disk) error {
 	}
 	if st, err := os.Lstat(v.dir); v.exists && err == nil && (!st.IsDir() || !sameMount(v.dir, d.volumes)) {
 		return volumecopy.Refuse(volumecopy.Unsupported, "the directory %s of volume %s is a link or a mount of its "+
-			"own, so it cannot be replaced; remove the volume on that node first", v.dir, v.name)
+			"own, so it cannot be replaced; save its data, and remove the volume on that node", v.dir, v.name)
 	}
 	return v.deletable()
 }
