@@ -113,8 +113,10 @@ type chaos struct {
 	numbers   atomic.Int64
 
 	// These change between steps, or in an event that is alone.
-	server                    string            // the host that has the project, or "" for a laptop
-	volumes                   map[string]string // by ledger
+	server                    string              // the host that has the project, or "" for a laptop
+	volumes                   map[string]string   // by ledger
+	everSingle                map[string][]string // by ledger: all names that it has had in volumes
+	setAside                  map[string][]int    // by ledger: the records that it rightly no longer serves
 	played                    chaosScript
 	step                      *stepState
 	facts                     chaosFacts // after the last step
@@ -126,7 +128,7 @@ type chaos struct {
 	backup     *chaosBackup          // the latest
 	partitions map[string]int        // how many separate each host now
 	violations []string
-	// keptReplaced has the hosts on which an import has said that it keeps the old files of /srv/created.
+	// keptReplaced has the hosts on which an import or a move after a failover keeps the old files of /srv/created.
 	keptReplaced []string
 }
 
@@ -134,6 +136,10 @@ type chaos struct {
 type stepState struct {
 	events  chaosStep
 	unsaved map[string]period // by restored ledger
+	// abandoned has, by ledger, when it wrote to a volume that an event has told it to leave.
+	abandoned map[string]period
+	// twoVolumes is a ledger that may run twice, because an event has asked for a replica with another volume.
+	twoVolumes string
 
 	mu      sync.Mutex
 	changes []chaosChange
@@ -151,6 +157,7 @@ func newChaos(t *testing.T, binary string, script chaosScript) *chaos {
 		keyFile: writeFile(t, "backup.key", "a key that is as long as the manual's: 44 B\n"),
 		log:     log.New(t.Output(), "", 0), access: &appAccess{}, monitor: startProcessMonitor(t),
 		records: map[string]*recordWriter{}, hostLocks: map[string]*sync.Mutex{},
+		everSingle: map[string][]string{}, setAside: map[string][]int{},
 		step: &stepState{}, releases: map[string]chaosFacts{}, partitions: map[string]int{},
 	}
 	if *chaosOut != "" {
@@ -171,7 +178,7 @@ func newChaos(t *testing.T, binary string, script chaosScript) *chaos {
 		c.hostLocks[h.Name] = new(sync.Mutex)
 		c.access.nodes = append(c.access.nodes, h.Addr)
 	}
-	c.project = chaosProject{Registry: c.Registry(), Monitor: c.monitor.dir, OnServer: c.server != ""}
+	c.project = chaosProject{Registry: c.Registry(), Monitor: c.monitor.dir, Tag: 1, OnServer: c.server != ""}
 	return c
 }
 
@@ -205,8 +212,7 @@ func (c *chaos) deployFirst(ctx context.Context) {
 	if c.initFirstManager(t); c.server == "" {
 		c.joinOthers()
 	}
-	dockerfile := writeFile(t, "Dockerfile", "FROM "+c.witness+":1\nVOLUME /data\n")
-	_, buildErr := c.BuildImage(ctx, "vm1", filepath.Dir(dockerfile), "declared:1")
+	buildErr := c.buildDeclared(ctx)
 	_, mkdirErr := c.Output(ctx, cmp.Or(c.server, "vm3"), "mkdir", "/srv/existing")
 	c.onAll(t, c.syncDisk) // only miniswarm's own writes are left to a power cut
 	err := errors.Join(buildErr, mkdirErr, c.release(ctx, chaosEvent{args: []string{"all"}}))
@@ -223,11 +229,14 @@ func (c *chaos) deployFirst(ctx context.Context) {
 		c.facts, err = c.checkSettled(ctx)
 		return err
 	})
-	c.findVolumes()
+	c.volumes = map[string]string{}
+	for _, ledger := range ledgerNames() {
+		c.findVolume(ledger)
+	}
 }
 
 func (c *chaos) playStep(ctx context.Context, step chaosStep) {
-	c.step = &stepState{events: step, unsaved: map[string]period{}}
+	c.step = &stepState{events: step, unsaved: map[string]period{}, abandoned: map[string]period{}}
 	c.monitor.beginStep()
 	c.site.beginStep(step)
 	checkVisits := c.startVisits()
@@ -249,6 +258,7 @@ func (c *chaos) playStep(ctx context.Context, step chaosStep) {
 			for _, l := range chaosLedgers {
 				c.checkRecords(l)
 			}
+			c.checkSetAside(ctx)
 			c.checkFacts(facts)
 		}
 	}

@@ -21,6 +21,9 @@ var chaosBugs = []struct {
 		name: "no takeover of data", check: checkWrites, script: "release ledgers",
 		bug: edit{"internal/volume/replicadata/names.go", "t.DataID+target", "t.ID+target"},
 	}, {
+		name: "a move keeps nothing", check: checkWrites, script: "failover named vm2 force",
+		bug: edit{"internal/volume/volumehost/setaside.go", "case r.Import:", "case true:"},
+	}, {
 		name: "always start-first", check: checkWriter, script: "release ledgers",
 		bug: edit{"orchestrator/handover.go", "updateConfig(s).Order == swarm.UpdateOrderStartFirst", "true"},
 	}, {

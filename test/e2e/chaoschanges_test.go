@@ -29,8 +29,8 @@ func (c *chaos) release(ctx context.Context, e chaosEvent) error {
 	return c.deployGood(ctx, e, project)
 }
 
-func (c *chaos) deployGood(ctx context.Context, e chaosEvent, project chaosProject) error {
-	r, err := c.deploy(ctx, e, project)
+func (c *chaos) deployGood(ctx context.Context, e chaosEvent, project chaosProject, flags ...string) error {
+	r, err := c.deploy(ctx, e, project, flags...)
 	if err != nil {
 		return err
 	}
@@ -201,18 +201,17 @@ func (c *chaos) rollingUpgrade(ctx context.Context, _ chaosEvent) error {
 	return nil
 }
 
-// findVolumes looks up the names that miniswarm has given to the ledgers' volumes.
-func (c *chaos) findVolumes() {
-	c.volumes = map[string]string{}
-	for _, ledger := range ledgerNames() {
-		eventually(c.t, "ledger "+ledger+" has a volume", stepTimeout, func() error {
-			out := c.miniswarm(c.t, "vm1", "volume", "ls", "--quiet", "--filter", "service="+chaosStack+"_"+ledger)
-			names := slices.DeleteFunc(strings.Fields(out), func(name string) bool { return strings.Contains(name, ".conf") })
-			if len(names) != 1 {
-				return fmt.Errorf("it has %q", names)
-			}
-			c.volumes[ledger] = names[0]
-			return nil
-		})
-	}
+// findVolume looks up the name that miniswarm has given to the volume of a ledger's single replica.
+func (c *chaos) findVolume(ledger string) {
+	eventually(c.t, "ledger "+ledger+" has a volume", stepTimeout, func() error {
+		out := c.miniswarm(c.t, "vm1", "volume", "ls", "--quiet", "--filter", "state=current",
+			"--filter", "service="+c.service(ledger))
+		names := slices.DeleteFunc(strings.Fields(out), func(name string) bool { return strings.Contains(name, ".conf") })
+		if len(names) != 1 {
+			return fmt.Errorf("it has %q", names)
+		}
+		c.volumes[ledger] = names[0]
+		c.everSingle[ledger] = append(c.everSingle[ledger], names[0])
+		return nil
+	})
 }

@@ -40,6 +40,15 @@ func init() {
 		"grow":    {alone: true},
 		"upgrade": {play: (*chaos).rollingUpgrade},
 
+		// 0.8 unmounts a volume that the image no longer declares.
+		"new-image": {play: (*chaos).newImage, weight: 4, command: true, notBeside: []string{"upgrade"},
+			params: params{{"with-volume", "without-volume"}}},
+		"scale-ledger": {play: (*chaos).scaleLedger, weight: 5, command: true, alone: true,
+			params: params{{"anonymous", "declared"}, {"healthy", "crashed"}}},
+		"rename": {play: (*chaos).rename, weight: 5, command: true, alone: true, params: params{ledgerNames()}},
+		"failover": {play: (*chaos).failOver, weight: 6, command: true, alone: true, fault: true,
+			params: params{ledgerNames(), chaosHosts, {"power-cut", "force"}}},
+
 		"backup": {play: (*chaos).makeBackup, weight: 3, command: true},
 		"restore": {play: (*chaos).restoreVolume, weight: 2, command: true, alone: true,
 			params: params{ledgerNames()}},

@@ -69,7 +69,7 @@ func (c *chaos) observe(ctx context.Context) (chaosFacts, error) {
 			return nil, err
 		}
 		for _, one := range containers {
-			service := strings.TrimPrefix(one.Labels[serviceLabel], chaosStack+"_")
+			service := originalName(one.Labels[serviceLabel])
 			versions[service] = append(versions[service], one.Labels["version"])
 			hosts[service] = append(hosts[service], host)
 		}

@@ -131,7 +131,7 @@ func (c *chaos) dockerPrune(ctx context.Context, e chaosEvent) error {
 // someReplica finds none if another event of the step keeps the service down.
 func (c *chaos) someReplica(ctx context.Context, service string) (r replica, found bool) {
 	err := wait.Within(ctx, askLimit, func() error {
-		all, err := c.tryReplicas(ctx, chaosStack+"_"+service)
+		all, err := c.tryReplicas(ctx, c.service(service))
 		if len(all) == 0 {
 			return errors.Join(err, errors.New("no container runs"))
 		}

@@ -45,13 +45,17 @@ func (l ledgerClient) write(ctx context.Context, n int) error {
 
 var ledgerRecord = regexp.MustCompile(`\[\d+\]`)
 
-func (l ledgerClient) list(ctx context.Context) (records []int, _ error) {
+func (l ledgerClient) list(ctx context.Context) ([]int, error) {
 	text, err := fetchBody(ctx, l.http, http.MethodGet, l.url, nil)
+	return parseRecords(text), err
+}
+
+func parseRecords(text []byte) (records []int) {
 	for _, record := range ledgerRecord.FindAll(text, -1) {
 		n, _ := strconv.Atoi(string(bytes.Trim(record, "[]")))
 		records = append(records, n)
 	}
-	return records, err
+	return records
 }
 
 func (l ledgerClient) close() { l.http.CloseIdleConnections() }
@@ -67,8 +71,9 @@ func (c *chaos) startLedgerClients() {
 	}
 }
 
-// period is the time between a backup and the end of the ledger that it has replaced.
 type period struct{ from, until time.Time }
+
+func (p period) has(at time.Time) bool { return at.After(p.from) && at.Before(p.until) }
 
 // expectRestore gives up the records of a stopped ledger that are newer than the backup.
 func (c *chaos) expectRestore(ledger string) {
@@ -76,7 +81,7 @@ func (c *chaos) expectRestore(ledger string) {
 	c.step.unsaved[ledger] = period{c.backup.began, time.Now()}
 }
 
-// checkRecords is check 1.
+// checkRecords is check 1, together with checkSetAside.
 func (c *chaos) checkRecords(l chaosLedger) {
 	records := c.records[l.Name]
 	unseen := int(records.client.(ledgerClient).unseen.Swap(0))
@@ -93,7 +98,13 @@ func (c *chaos) checkRecords(l chaosLedger) {
 		if len(lost) == 0 {
 			c.violate(checkEffect, "ledger %s was restored, but has the records that are newer than the backup", l.Name)
 		}
-		maps.DeleteFunc(lost, func(_ int, at time.Time) bool { return at.After(unsaved.from) && at.Before(unsaved.until) })
+		maps.DeleteFunc(lost, func(_ int, at time.Time) bool { return unsaved.has(at) })
+	}
+	for n, at := range lost {
+		if c.step.abandoned[l.Name].has(at) {
+			c.setAside[l.Name] = append(c.setAside[l.Name], n)
+			delete(lost, n)
+		}
 	}
 	if len(lost) == 0 {
 		return

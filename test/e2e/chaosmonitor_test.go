@@ -12,7 +12,7 @@ import (
 )
 
 // processMonitor knows which ledgers and migrations run, without asking miniswarm or the engines. Each process connects
-// to a Unix socket before it opens its data. All hosts share one kernel, which closes the connection when the process
+// to a Unix socket before it writes. All hosts share one kernel, which closes the connection when the process
 // ends, so the monitor sees every overlap, however short, and also through a partition.
 type processMonitor struct {
 	dir string // has the socket
@@ -25,6 +25,7 @@ type processMonitor struct {
 
 type monitoredProcess struct {
 	service, version, host, task string
+	file                         string // a ledger's device and inode
 	started                      time.Time
 	revived                      bool
 	conn                         net.Conn
@@ -74,7 +75,7 @@ func startProcessMonitor(t *testing.T) *processMonitor {
 func (m *processMonitor) admit(conn net.Conn) {
 	p := monitoredProcess{conn: conn, started: time.Now()}
 	_ = conn.SetReadDeadline(p.started.Add(appLimit))
-	if _, err := fmt.Fscanln(conn, &p.service, &p.version, &p.host, &p.task); err != nil {
+	if _, err := fmt.Fscanln(conn, &p.service, &p.version, &p.host, &p.task, &p.file); err != nil {
 		conn.Close() // it was killed before it could write
 		return
 	}
@@ -127,7 +128,8 @@ func (c *chaos) checkWriters() {
 		for _, pair := range overlaps {
 			// The first may have a ledger of its own: what a move has made outdated.
 			separate := pair[0].revived && pair[0].host != pair[1].host
-			if pair[0].service == l.Name && !separate {
+			askedFor := c.step.twoVolumes == l.Name && pair[0].file != pair[1].file
+			if pair[0].service == l.Name && !separate && !askedFor {
 				c.violate(checkWriter, "ledger %s: miniswarm has started %s beside %s", l.Name, pair[1], pair[0])
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"text/template"
@@ -49,6 +50,44 @@ type chaosProject struct {
 	Mistake              string // an argument of the event "broken"
 	// OnServer is set if the project is on a node. Its files then stay bind mounts, which would tie the site to that node.
 	OnServer bool
+
+	Tag         int               // of the ledgers' images: 1 or 2
+	DropsVolume bool              // the ledger "declared" has an image without a VOLUME
+	Suffixes    map[string]string // of the renamed ledgers' services, such as "-7"; replaced, but never modified
+	Unpublished string            // a ledger without its port
+	Note        int               // a label that makes a release without restarting anything
+}
+
+// service returns the full name that one of the chaosServices has now.
+func (c *chaos) service(name string) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return chaosStack + "_" + name + c.project.Suffixes[name]
+}
+
+// originalName is the inverse of [chaos.service].
+func originalName(service string) string {
+	name, _, _ := strings.Cut(strings.TrimPrefix(service, chaosStack+"_"), "-")
+	return name
+}
+
+func ledgerNamed(name string) chaosLedger { return chaosLedgers[slices.Index(ledgerNames(), name)] }
+
+// hostPath returns "" unless a ledger's data is bind-mounted.
+func (p chaosProject) hostPath(ledger string) string {
+	switch source, _, hasSource := strings.Cut(ledgerNamed(ledger).Mount, ":"); {
+	case hasSource && filepath.IsAbs(source):
+		return source
+	case p.OnServer && strings.HasPrefix(source, "./"):
+		return filepath.Join("/srv", chaosStack, source)
+	}
+	return ""
+}
+
+// belongsToReplica reports whether another replica or service would get other data than the ledger has.
+func (p chaosProject) belongsToReplica(ledger string) bool {
+	isUploadedFile := ledger == "file" && !p.OnServer
+	return ledger == "anonymous" || ledger == "declared" || isUploadedFile
 }
 
 func (chaosProject) AllLedgers() []chaosLedger { return chaosLedgers }
@@ -60,7 +99,7 @@ services:
     image: <<.Registry>>/prime:<<if eq .Mistake "image">>mistyped<<else>>1<<end>>
     labels: {version: "<<.Prime>>"}
     ports: ["8080:8000"]
-    deploy: {replicas: 4}
+    deploy: {replicas: 4, labels: {note: "<<.Note>>"}}
   migrate:
     build: site-<<.Site>>
     command: migrate <<if eq .Mistake "migration">>1<<else>>0<<end>>
@@ -87,13 +126,13 @@ services:
       update_config: {order: start-first}
       labels: {miniswarm.domain: "chaos.test:8000"}
 <<- range .AllLedgers>>
-  <<.Name>>:
-    image: <<$.Registry>>/<<if .Mount>>witness<<else>>declared<<end>>:1
+  <<.Name>><<index $.Suffixes .Name>>:
+    image: <<$.Registry>>/<<if or .Mount $.DropsVolume>>witness<<else>>declared<<end>>:<<$.Tag>>
     command: <<if eq $.Mistake "ledgers">>exit 3<<else>>ledger /data/ledger.db<<end>>
     restart: unless-stopped
     labels: {version: "<<$.Ledgers>>"}
     environment: {IDENTITY: "<<.Name>> <<$.Ledgers>> {{.Node.Hostname}} {{.Task.ID}}"}
-    ports: ["<<.Port>>:8000"]
+    <<if ne .Name $.Unpublished>>ports: ["<<.Port>>:8000"]<<end>>
     volumes:
       - <<$.Monitor>>:/monitor:ro
       <<with .Mount>>- <<.>><<end>>

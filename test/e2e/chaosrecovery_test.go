@@ -66,11 +66,11 @@ func (c *chaos) restoreVolume(ctx context.Context, e chaosEvent) error {
 		return err
 	}
 	ledger, uninterrupted := e.args[0], chaosEvent{on: e.on}
-	c.finish(ctx, uninterrupted, "service", "scale", chaosStack+"_"+ledger+"=0")
+	c.finish(ctx, uninterrupted, "service", "scale", c.service(ledger)+"=0")
 	c.finish(ctx, e, "volume", "import", c.volumes[ledger], c.facts[ledger+" node"], "--force",
 		"--from-backup", c.backup.file, "--key-file", c.keyFile)
 	c.expectRestore(ledger)
-	c.finish(ctx, uninterrupted, "service", "scale", chaosStack+"_"+ledger+"=1")
+	c.finish(ctx, uninterrupted, "service", "scale", c.service(ledger)+"=1")
 	return nil
 }
 
@@ -85,6 +85,7 @@ func (c *chaos) recoverAll(ctx context.Context, e chaosEvent) error {
 	if err := onEach(ctx, chaosHosts, inTurn(c.discardDisk, c.Start)); err != nil {
 		return err
 	}
+	clear(c.setAside) // backups have only current data
 	for _, l := range chaosLedgers {
 		c.expectRestore(l.Name)
 	}

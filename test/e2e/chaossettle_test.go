@@ -77,6 +77,9 @@ func (c *chaos) follow(ctx context.Context, line string) bool {
 	if readOnlyCommand.MatchString(line) {
 		return false
 	}
+	if strings.HasPrefix(line, "volume rm ") && len(c.setAside) > 0 {
+		return false // the cluster must recover without giving up those records
+	}
 	c.advised++
 	if e := c.step.events[0]; !c.disturbed(e) && !e.kind().fault && !slices.Contains(e.args, "stay") {
 		c.violate(checkEffect, "nothing has disturbed '%s', but the cluster needs 'miniswarm %s'", e, line)

@@ -50,6 +50,8 @@ func (e chaosEvent) mayStopSiteOn(host string) bool {
 	switch e.name {
 	case "release", "broken", "rollback", "recover": // each deploys the whole project, with its number of replicas
 		return true
+	case "new-image", "rename": // so do these
+		return true
 	case "rebalance":
 		return true
 	case "upgrade": // a leader of 0.8 does not keep a replica that returns

@@ -13,19 +13,19 @@ import (
 )
 
 // announce tells the test that this process has started. The test takes it to run while the connection is open.
-func announce() (net.Conn, error) {
+func announce(file string) (net.Conn, error) {
 	conn, err := net.Dial("unix", "/monitor/socket")
 	if err != nil {
 		return nil, err
 	}
-	if _, err = fmt.Fprintln(conn, os.Getenv("IDENTITY")); err == nil {
+	if _, err = fmt.Fprintln(conn, os.Getenv("IDENTITY"), file); err == nil {
 		_, err = conn.Read(make([]byte, 1)) // the test has compared it with the others
 	}
 	return conn, err
 }
 
 func migrate(code string) error {
-	conn, err := announce()
+	conn, err := announce("none")
 	if err != nil {
 		return err
 	}
@@ -37,15 +37,19 @@ func migrate(code string) error {
 func keepLedger(path string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	conn, err := announce()
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND|os.O_SYNC, 0o600)
 	if err != nil {
 		return err
 	}
+	var st syscall.Stat_t
+	if err := syscall.Fstat(int(f.Fd()), &st); err != nil {
+		return err
+	}
+	conn, err := announce(fmt.Sprintf("%d:%d", st.Dev, st.Ino))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
 		return err
