@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // This file decides what 'stack deploy' does with each bind mount, whose source may exist on the user's machine, on
@@ -145,6 +146,8 @@ func (x *decider) decideContent(b *bind, at nodesBySource) decision {
 	switch kind := b.local.Kind; {
 	case kind == Other, (kind == Missing || kind == EmptyDirectory) && len(at.have) > 0:
 		return decision{}
+	case x.isLiveFile(b.Source) && len(at.have)+len(at.unreachable) > 0 && !isGlobal(b.service):
+		return decision{}
 	case kind == Missing && !(b.relative && b.mayCreate && mayBeDirectory(b.Source)):
 		return decision{}
 	case b.local.Err != nil && len(at.have)+len(at.unreachable) > 0:
@@ -154,6 +157,13 @@ func (x *decider) decideContent(b *bind, at nodesBySource) decision {
 			"or add --send-files to use this machine's file", x.writtenPath(b))
 	}
 	return send(b)
+}
+
+// isLiveFile reports whether the stack keeps data in a file on a node. A renamed or added service must get that file,
+// because an upload would lack the later writes.
+func (x *decider) isLiveFile(source string) bool {
+	h := x.listed[source]
+	return h != nil && h.File && !h.ReadOnly && !replicadata.IsConfigFile(source)
 }
 
 func send(b *bind) decision {
