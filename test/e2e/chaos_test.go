@@ -128,7 +128,7 @@ type chaos struct {
 	backup     *chaosBackup          // the latest
 	partitions map[string]int        // how many separate each host now
 	violations []string
-	// keptReplaced has the hosts on which an import or a move after a failover keeps the old files of /srv/created.
+	// keptReplaced has the hosts on which an import or a move has said that it keeps the old files of /srv/created.
 	keptReplaced []string
 }
 

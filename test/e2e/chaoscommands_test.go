@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -16,6 +17,9 @@ type chaosResult struct {
 	line, out string
 	ok        bool // it has exited with 0
 }
+
+// keptOnTarget finds the host on which a move keeps outdated files, as it must after a restore or a move by 0.8.
+var keptOnTarget = regexp.MustCompile(`outdated one on (vm\d).* kept as /srv/created\.replaced-`)
 
 func (e chaosEvent) host() string { return cmp.Or(e.on, "vm1") }
 
@@ -47,7 +51,11 @@ func (c *chaos) commandIn(ctx context.Context, e chaosEvent, dir string, wrapper
 	if strings.Contains(out, "kept as /srv/created.replaced-") {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.keptReplaced = append(c.keptReplaced, c.facts["created node"])
+		host := c.facts["created node"] // of an import
+		if target := keptOnTarget.FindStringSubmatch(out); target != nil {
+			host = target[1]
+		}
+		c.keptReplaced = append(c.keptReplaced, host)
 	}
 	return r
 }

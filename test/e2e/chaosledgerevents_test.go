@@ -156,7 +156,7 @@ func (c *chaos) failOver(ctx context.Context, e chaosEvent) error {
 		return nil
 	}
 	if ledger == "created" {
-		c.keptReplaced = append(c.keptReplaced, home)
+		c.keptReplaced = append(c.keptReplaced, home) // the command may be interrupted before it says so
 	}
 	c.finish(ctx, e, "volume", "move", volume, home)
 	return nil
