@@ -13,9 +13,9 @@ import (
 // before the start, which may be much later.
 func (w *worker) awaitDisks(ctl *docker.Controller, t *cluster.Task) {
 	mayStart := ctl.MayStart
-	ctl.MayPrepare = func() error { return w.copies.CheckDisks(t, true) }
+	ctl.MayPrepare = func() error { return w.copies.CheckDisks(t) }
 	ctl.MayStart = func(ctx context.Context) error {
-		if err := w.copies.CheckDisks(t, false); err != nil {
+		if err := w.copies.CheckDisks(t); err != nil {
 			return err
 		}
 		return mayStart(ctx)

@@ -64,7 +64,7 @@ func TestVolumeMoveSucceedsOnlyWhenTheReplicasRun(t *testing.T) {
 		want    []string
 	}{
 		{move, []*api.Transfer{nil, ended("", api.CarriedReplica{}), ended("", runs)}, 0,
-			[]string{"db.1 runs on vm2; downtime was 1.5 s", "volume rm --outdated data"}},
+			[]string{"db.1 runs on vm2; downtime was 1.5 s", "volume rm --outdated data --node vm1"}},
 		{move, []*api.Transfer{ended("", api.CarriedReplica{Stuck: true, Problem: "exit 1"})}, exitFailed,
 			[]string{"is now on vm2", "db.1 does not run on vm2: exit 1", "service ps db'"}},
 		{move, []*api.Transfer{ended("vm2 is down", runs)}, exitFailed,

@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"testing"
 
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
@@ -77,7 +78,6 @@ func TestUnmountedDataDisk(t *testing.T) {
 	s.exits(t, 0, "stack rm app")
 	deployAndWait()
 	s.sh("mkdir disk/db") // it fails if a deployment has created it
-	s.exits(t, 1, "service restart app_db", absent)
 	s.sh("mount --bind device disk")
 	s.waitRunning(t, "app_db", 1)
 	s.exits(t, 0, "volume copy -q "+s.volume+" vm2")
@@ -91,7 +91,8 @@ func TestUnmountedDataDisk(t *testing.T) {
 	s.exits(t, 1, "volume move "+s.volume+" vm2", absent)
 	s.exits(t, 1, "volume copy --force "+s.volume+" vm2", absent)
 	s.exits(t, 1, "volume export "+s.volume+" -o "+s.shared+"/tar", absent)
-	s.exits(t, 0, "service update -q --force app_db")
+	s.sh(regexp.MustCompile(`rm /[^']+`).FindString(s.exits(t, 0, "service ps --no-trunc app_db")))
+	s.waitRunning(t, "app_db", 1)
 	expectNone(t, s.exits(t, 0, s.backup+"2"), "partial")
 }
 

@@ -78,6 +78,7 @@ func TestReleasesAccountForAnImagesVolume(t *testing.T) {
 	}
 	c.untilPrinted(t, "volume ls -q", "-before-")
 	expectParts(t, c.typed(t, found[1], "-"), "saved-by")
+	c.exits(t, 0, "service restart app_db", "have set writes aside")
 	const broken = "}, late: {image: '%s', command: [exit, '3'], depends_on: [db], " +
 		"deploy: {restart_policy: {delay: 100ms}}"
 	out := deploy(old, startsFirst+fmt.Sprintf(broken, old), 1)

@@ -239,6 +239,8 @@ func (p *Plan) addMount(u use) {
 	case p.facts.bindsData(m), cluster.CreatedFolder(m) != "":
 		p.lack(s, m.Target, fmt.Sprintf("no deployment has listed %s yet; deploy the service with "+
 			"'miniswarm stack deploy', and without a deploy key", cmp.Or(device(m), m.Source)))
+	case m.Type == mount.TypeBind && hostdata.IsSystemPath(m.Source) && !hostdata.IsOnMedia(m.Source):
+		p.leaveOut(what, "it is "+m.Source+" of the host")
 	case m.Type == mount.TypeBind:
 		p.leaveOut(what, fmt.Sprintf("it is %s of the host; if that is data, add '%s: %s' to the service's "+
 			"deploy.labels, and deploy its stack", m.Source, settings.BackupInclude.Label, m.Target))

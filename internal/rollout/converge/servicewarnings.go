@@ -39,6 +39,10 @@ func (w Waiter) printWarnings(id string, response api.WarningsResponse, quiet bo
 	if urls := strings.Join(addresses, ", "); urls != "" && !quiet {
 		fmt.Fprintln(w.Out, screen.WithoutControls("Address of "+w.ServiceName(id)+": "+urls))
 	}
+	if len(response.SetAside) > 0 && !w.OfRelease { // a release names them at its end
+		fmt.Fprintf(w.Err, "Warning: recent updates of %s have set writes aside, and its replicas do NOT have them; "+
+			"'miniswarm doctor' says how to save them before they expire\n", w.ServiceName(id))
+	}
 	for _, warning := range response.Warnings {
 		isRepeated := warning.Note && w.IsNewNote != nil && !w.IsNewNote(w.ServiceName(id), warning.Message)
 		if isRepeated {

@@ -26,7 +26,7 @@ func printNotesOf(ctx context.Context, d *deployment, dry bool) {
 	if dry {
 		d.release.notes = noteLog{allSubjects: true}
 	}
-	d.compareDirectory(history.Notes)
+	d.compareDirectory(history)
 	var notes []note
 	for _, n := range d.stack.NotesAgain(func(string) bool { return false }) {
 		notes = append(notes, note{prefix: strings.TrimSuffix(n.String(), n.Text), subject: n.Path, text: n.Text})

@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
@@ -101,12 +102,14 @@ func (p *planner) checkProject() {
 const directoryMark = "p"
 
 // compareDirectory compares the project's path with that of the last deployment, and records it for the next.
-func (d *deployment) compareDirectory(known []string) {
+func (d *deployment) compareDirectory(history api.Stack) {
+	known := history.Notes
 	own := directoryMark + digestOf(d.projectDir(), "")[len(directoryMark):]
 	isOther := func(digest string) bool { return strings.HasPrefix(digest, directoryMark) && digest != own }
 	d.hasOtherDirectory = slices.ContainsFunc(known, isOther)
 	// A first digest could raise the cluster's feature level, which an unchanged deployment must not do.
-	if len(known) > 0 || len(d.deployed) == 0 {
+	hasSucceeded := func(r api.Release) bool { return r.State == cluster.ReleaseSucceeded }
+	if len(known) > 0 || !slices.ContainsFunc(history.Releases, hasSucceeded) {
 		d.release.notes.add(own)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
@@ -29,10 +30,10 @@ func deploymentAfter(t *testing.T, earlier *deployment, dir, file string) *deplo
 	if earlier != nil {
 		known = earlier.release.notes.current
 		for _, spec := range earlier.declared {
-			d.deployed[spec.Name] = swarm.Service{Spec: spec, ServiceStatus: &swarm.ServiceStatus{RunningTasks: 1}}
+			d.deployed[spec.Name] = swarm.Service{Spec: spec, ServiceStatus: &swarm.ServiceStatus{DesiredTasks: 1}}
 		}
 	}
-	d.compareDirectory(known)
+	d.compareDirectory(api.Stack{Notes: known})
 	return d
 }
 

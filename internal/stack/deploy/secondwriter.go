@@ -23,22 +23,24 @@ func (p *planner) checkSecondWriters() {
 		for _, spec := range p.specs.Services {
 			r := spec.Mode.Replicated
 			isScaledToZero := r != nil && r.Replicas != nil && *r.Replicas == 0
-			starts := !isScaledToZero && !isRunning(p.deployed[spec.Name])
-			if !starts || !isRunning(old) || !isSameProgram(old.Spec, spec) {
+			starts := !isScaledToZero && !mayRun(p.deployed[spec.Name])
+			if !starts || !mayRun(old) || !isSameProgram(old.Spec, spec) {
 				continue
 			}
 			if data := sharedData(old.Spec, spec); data != "" {
 				p.refuse(advice.Add(fmt.Errorf("service %s would write to the same data in %s as %s, which has the same "+
 					"image and command, and still runs although the files no longer have it", spec.Name, data, old.Spec.Name),
 					"Two writers can corrupt a database. If you renamed the service, add --prune, which keeps that data. "+
-						"To run both, add --force."))
+						"To run both, add --force.\nA program that stores its data under its host name, as RabbitMQ does, "+
+						"also needs 'hostname:' with the output of 'miniswarm service exec %s hostname'.", old.Spec.Name))
 			}
 		}
 	}
 }
 
-func isRunning(svc swarm.Service) bool {
-	return svc.ServiceStatus != nil && svc.ServiceStatus.RunningTasks > 0
+// mayRun includes a replica that is starting, or waits for its node.
+func mayRun(svc swarm.Service) bool {
+	return svc.ServiceStatus != nil && svc.ServiceStatus.RunningTasks+svc.ServiceStatus.DesiredTasks > 0
 }
 
 // isSameProgram ignores tags. Images that are built under their service's name change that name with the service.
@@ -63,7 +65,7 @@ func sharedData(a, b swarm.ServiceSpec) string {
 // writableSource identifies the data of a mount, or is "" if it has none that another service could write to.
 func writableSource(m mount.Mount) string {
 	isOwn := replicadata.IsReplicaVolume(m) || strings.Contains(m.Source, ".Service.")
-	isOfSystem := m.Type == mount.TypeBind && (hostdata.IsSystemPath(m.Source) || hostdata.IsSystemFile(m.Source))
+	isOfSystem := m.Type == mount.TypeBind && hostdata.IsSystemFile(m.Source) && !hostdata.IsOnMedia(m.Source)
 	switch {
 	case m.ReadOnly, isOwn, isOfSystem, cluster.MountsDockerSocket(m):
 		return ""

@@ -64,3 +64,6 @@ func IsSystemFile(p string) bool {
 	dir := path.Dir(p)
 	return IsSystemPath(p) || IsSystemPath(dir) || path.Base(dir) == "bin"
 }
+
+// IsOnMedia reports whether a system path is where udisks mounts disks, and so may well have an application's data.
+func IsOnMedia(p string) bool { return IsWithin(p, "/run/media") }

@@ -19,8 +19,8 @@ type Expiring struct {
 	Volumes []Unused `json:",omitempty"`
 	// Free is the free space of their disk, which is nearly full below Reserve. Both are 0 if they are unknown.
 	Free, Reserve int64
-	// Needed is the free space for which a release waits.
-	Needed int64 `json:",omitempty"`
+	// Needed is the free space for which the copy of a release waits, by volume.
+	Needed map[string]int64 `json:",omitempty"`
 }
 
 // Unused is a volume that will expire.
@@ -31,25 +31,34 @@ type Unused struct {
 	Size int64
 }
 
+// versionOf returns the volume of which this is a replaced version, or "".
+func (v Unused) versionOf() string {
+	if !IsPrevious(v.Name) {
+		return ""
+	}
+	return v.Name[:strings.LastIndex(v.Name, "-before-")]
+}
+
 // Expired returns the volumes to delete now, the oldest first.
 func (e Expiring) Expired() (expired []Unused) {
 	oldestFirst := slices.SortedFunc(slices.Values(e.Volumes), func(a, b Unused) int {
 		return cmp.Or(cmp.Compare(b.For, a.For), strings.Compare(a.Name, b.Name))
 	})
 	var left int64
+	inVersions := make(map[string]int64)
 	for _, v := range oldestFirst {
 		left += v.Size
-	}
-	if e.Free+left >= e.Needed {
-		e.Reserve = max(e.Reserve, e.Needed)
+		inVersions[v.versionOf()] += v.Size
 	}
 	for _, v := range oldestFirst {
 		// If other files have filled the disk, deleting a little data would only add to the harm.
 		relievesDisk := e.Free < e.Reserve && left >= max(e.Free/10, 1<<20)
-		if v.For < Retention && !relievesDisk {
-			break
+		lacking := e.Needed[v.versionOf()] - e.Free
+		blocksOwnRelease := lacking > 0 && inVersions[v.versionOf()] >= lacking
+		if v.For >= Retention || relievesDisk || blocksOwnRelease {
+			expired, e.Free, left = append(expired, v), e.Free+v.Size, left-v.Size
+			inVersions[v.versionOf()] -= v.Size
 		}
-		expired, e.Free, left = append(expired, v), e.Free+v.Size, left-v.Size
 	}
 	return expired
 }

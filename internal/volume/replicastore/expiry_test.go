@@ -2,10 +2,13 @@ package replicastore
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -99,12 +102,33 @@ func TestACopyWaitsForTheSpaceOfReplacedVersions(t *testing.T) {
 	n.start("b", "")
 	n.write(n.beside(originalDir), "late=1")
 	n.end("a")
-	if err := n.ready("c", ""); !errors.Is(err, ErrInUse) || n.store.SpaceNeeded() < 300<<10 {
-		t.Fatalf("the start gives %v, and asks for %d bytes", err, n.store.SpaceNeeded())
+	if err := n.ready("c", ""); !errors.Is(err, ErrInUse) || n.store.SpaceNeeded()[n.name()] < 300<<10 {
+		t.Fatalf("the start gives %v, and asks for %v", err, n.store.SpaceNeeded())
 	}
 	n.must(os.RemoveAll(filepath.Dir(n.previous("b"))))
 	c := n.tasks[2].Task
-	if err := n.store.BeforeStart(t.Context(), c, n.containers[c.FullName()]); err != nil || n.store.SpaceNeeded() != 0 {
-		t.Errorf("with room, the start gives %v, and asks for %d bytes", err, n.store.SpaceNeeded())
+	err := n.store.BeforeStart(t.Context(), c, n.containers[c.FullName()])
+	if err != nil || len(n.store.SpaceNeeded()) > 0 {
+		t.Errorf("with room, the start gives %v, and asks for %v", err, n.store.SpaceNeeded())
 	}
+}
+
+func TestACrashLoopLeavesFewCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, "/data")
+		n.start("a", "")
+		for hour := range 48 {
+			id := fmt.Sprint(hour)
+			if n.ready(id, "") == nil {
+				n.write(n.data(), "log=started")
+			}
+			n.end(id)
+			time.Sleep(time.Hour)
+		}
+		if copies, _ := filepath.Glob(n.previous("*")); len(copies) != 7 {
+			t.Errorf("two days leave %d copies", len(copies))
+		}
+		n.end("a")
+		n.start("without a copy", "")
+	})
 }

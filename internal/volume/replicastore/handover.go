@@ -111,6 +111,9 @@ func (v *replicaVolume) restoreOriginal(ctx context.Context, r record, holderRun
 	if err := v.retire(ctx, r, data, h.Task, hasOwnWrites); err != nil {
 		return err
 	}
+	if hasOwnWrites && holderRuns && !r.Scratch {
+		v.failed.add(v.task(h.Task).Task)
+	}
 	r.Handover = handover{}
 	if holderRuns && h.Dir != v.path(originalDir) {
 		// That container does not protect the named volume from a prune.

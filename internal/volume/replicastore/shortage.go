@@ -12,8 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
-// The versions that start-first has replaced can leave no room for the next release's copy. The disk then counts as
-// nearly full, and the task waits for the leader's next rounds of expiry.
+// The versions that start-first has replaced can leave no room for the next release's copy. For them, the disk then
+// counts as nearly full, and the task waits for the leader's next rounds of expiry.
 const shortageWait = time.Minute
 
 // shortage is the error of a copy that does not fit.
@@ -44,11 +44,12 @@ func (v *replicaVolume) waitsForSpace(task string, err error) bool {
 	return time.Since(s.since) < shortageWait
 }
 
-// SpaceNeeded returns the free bytes for which a task waits.
-func (s *Store) SpaceNeeded() (bytes int64) {
+// SpaceNeeded returns the free bytes for which tasks wait, by volume.
+func (s *Store) SpaceNeeded() map[string]int64 {
+	bytes := make(map[string]int64)
 	for _, v := range s.allVolumes() {
 		if short := v.shortage.Load(); short != nil && v.task(short.task).isLive() {
-			bytes = max(bytes, short.needed)
+			bytes[v.name] = short.needed
 		}
 	}
 	return bytes

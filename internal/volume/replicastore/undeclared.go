@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/mount"
 
@@ -62,7 +63,9 @@ func (v *replicaVolume) staysMounted(ctx context.Context, m replicaMount) (stays
 
 // isUndeclared reports that for a mount of a container with this image.
 func (s *Store) isUndeclared(ctx context.Context, m replicaMount, image string) (bool, error) {
-	if indexOfTarget(m.task.Spec.ContainerSpec.Mounts, m.target) >= 0 {
+	inSpec := m.task.Spec.ContainerSpec.Mounts
+	hasTemplate := func(spec mount.Mount) bool { return strings.Contains(spec.Target, "{{") }
+	if indexOfTarget(inSpec, m.target) >= 0 || slices.ContainsFunc(inSpec, hasTemplate) {
 		return false, nil
 	}
 	declared, err := s.cfg.Engine.ImageVolumes(ctx, image)
@@ -81,7 +84,8 @@ func (s *Store) Notes(ctx context.Context, taskID string) (notes []string) {
 	for _, m := range c.mounts {
 		if is, _ := s.isUndeclared(ctx, m, c.image); is { // after an error, a later deployment says it
 			notes = append(notes, fmt.Sprintf("its volume at %s stays mounted, although neither the image nor the "+
-				"service declares it any more; add %[1]s to the service's volumes to give new replicas one too", m.target))
+				"service declares it any more; add %[1]s to the service's volumes to give new replicas one too; %s",
+				m.target, replicadata.HowToStartAfresh(m.task.ServiceAnnotations.Name, m.name)))
 		}
 	}
 	return notes

@@ -56,6 +56,9 @@ func (v *replicaVolume) update(ctx context.Context, m replicaMount, h handover) 
 	if err != nil {
 		return err
 	}
+	if err := v.failed.check(m.task); err != nil && h.Holder != "" {
+		return err
+	}
 	if h.Holder != "" && v.state.Load() != written { // before prepare checks for writes, so that none is missed
 		h.Copied = r.fingerprint(ctx, r.current(v.home))
 	}

@@ -53,6 +53,7 @@ type replicaVolume struct {
 	lock       mutex // guards all fields below
 	staged     stagedSeed
 	comparison comparison
+	failed     failedCopies
 	copiedFor  string // the task that has got a complete copy since the daemon's start
 }
 

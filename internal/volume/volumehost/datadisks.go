@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
@@ -26,10 +24,6 @@ var ErrNotMounted = errors.New("waiting for a disk")
 // dataDisks remembers the mount points below which host data was seen. The zero value knows none.
 type dataDisks struct {
 	dir string // has an empty file for each
-
-	mu sync.Mutex
-	// waiting has, by mount point and service, the ForceUpdate of the first task that has waited.
-	waiting map[string]map[string]uint64
 }
 
 func (d *dataDisks) file(at string) string { return filepath.Join(d.dir, url.PathEscape(at)) }
@@ -60,9 +54,6 @@ func mountOf(path string) (innermost string) {
 // rememberDisk notes the disk that has a path now.
 func (h *Host) rememberDisk(path string) {
 	d, at := &h.disks, mountOf(resolved(path))
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	delete(d.waiting, at)
 	if at == "" || d.dir == "" || !missing(d.file(at)) {
 		return
 	}
@@ -108,34 +99,15 @@ func (h *Host) RememberDisks(t *cluster.Task) (paths []string) {
 	return paths
 }
 
-// CheckDisks returns [ErrNotMounted] while a task must wait for a disk. Only the wait of a preparing task lets a
-// forced update give the disk up, because that is the one which "service restart" recognizes. h may be nil.
-func (h *Host) CheckDisks(t *cluster.Task, isPreparing bool) error {
+// CheckDisks returns [ErrNotMounted] while a task must wait for a disk. No forced update ends the wait, because scripts
+// run those unattended, and the disk may have the data of other services too. h may be nil.
+func (h *Host) CheckDisks(t *cluster.Task) error {
 	for _, path := range h.RememberDisks(t) {
-		for at := h.AbsentDisk(path); at != ""; at = h.AbsentDisk(path) {
-			if !isPreparing || !h.disks.isGivenUp(at, t) {
-				return fmt.Errorf("%w: %s is not mounted, and had the data of %s; mount it, or, to start all of this "+
-					"node's services without that disk's data, run 'miniswarm service update --force %s'",
-					ErrNotMounted, at, path, t.ServiceAnnotations.Name)
-			}
-			if err := os.Remove(h.disks.file(at)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("forget the disk at %s: %w", at, err)
-			}
+		if at := h.AbsentDisk(path); at != "" {
+			return fmt.Errorf("%w: %s is not mounted, and had the data of %s; mount it, or, to start all of this "+
+				"node's services without that disk's data, create the path and run 'rm %s' on the node",
+				ErrNotMounted, at, path, h.disks.file(at))
 		}
 	}
 	return nil
-}
-
-// isGivenUp notes that a task waits, and reports whether it is from an update that was forced after a wait was shown.
-func (d *dataDisks) isGivenUp(at string, t *cluster.Task) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if first, hasWaited := d.waiting[at][t.ServiceID]; hasWaited {
-		return t.OneOff == nil && t.Spec.ForceUpdate > first
-	}
-	if d.waiting[at] == nil {
-		d.waiting[at] = map[string]uint64{}
-	}
-	d.waiting[at][t.ServiceID] = t.Spec.ForceUpdate
-	return false
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-func TestOnlyALaterForcedUpdateGivesUpADisk(t *testing.T) {
+func TestNoForcedUpdateGivesUpADisk(t *testing.T) {
 	w := newDirectoryWorld(t)
 	w.link()
 	h := New(openEngine(t, w.b.address), w.b.stateDir, slog.New(slog.DiscardHandler))
@@ -23,9 +23,9 @@ func TestOnlyALaterForcedUpdateGivesUpADisk(t *testing.T) {
 		task := &cluster.Task{HostData: []cluster.HostData{{Path: w.dir}}}
 		task.ServiceID, task.Spec.ForceUpdate = service, forced
 		task.Spec.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeBind, Source: w.dir}}}
-		return h.CheckDisks(task, true)
+		return h.CheckDisks(task)
 	}
-	for i, err := range []error{check("db", 3), check("db", 3), check("web", 4), check("db", 2), check("db", 3)} {
+	for i, err := range []error{check("db", 3), check("db", 4), check("web", 4)} {
 		if !errors.Is(err, ErrNotMounted) {
 			t.Errorf("task %d does not wait: %v", i, err)
 		}
@@ -33,6 +33,7 @@ func TestOnlyALaterForcedUpdateGivesUpADisk(t *testing.T) {
 	w.refused(w.forceImport(), volumecopy.Unsupported)
 	w.refused(h.checkMounted(w.root), volumecopy.Unsupported)
 	must(t, h.checkMounted(w.root+"/disk2"))
+	must(t, os.Remove(h.disks.file(w.root+"/disk")))
 	must(t, check("db", 4))
 	must(t, w.forceImport())
 }

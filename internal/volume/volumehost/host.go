@@ -38,8 +38,8 @@ type Host struct {
 	Disposable func(ctx context.Context, volume string) bool
 	// Space measures the disk of the volumes that may expire.
 	Space func(dir string) (diskspace.Space, error)
-	// SpaceNeeded returns the free bytes for which a task waits.
-	SpaceNeeded func() int64
+	// SpaceNeeded returns the free bytes for which tasks wait, by volume.
+	SpaceNeeded func() map[string]int64
 
 	engine       docker.CopyEngine
 	log          *slog.Logger
@@ -58,8 +58,9 @@ func New(engine docker.CopyEngine, stateDir string, log *slog.Logger) *Host {
 	return &Host{
 		Filled: func(string) {}, RemoveContainer: engine.Remove, registerDue: wakeup.New(),
 		engine: engine, log: log, pauser: newPauser(engine, stateDir, log), needsCleanup: wakeup.New(),
-		Space: diskspace.Of, SpaceNeeded: func() int64 { return 0 }, idle: idleTimes{byHome: map[string]*idleTime{}},
-		disks: dataDisks{dir: filepath.Join(stateDir, "disks"), waiting: map[string]map[string]uint64{}},
+		Space: diskspace.Of, SpaceNeeded: func() map[string]int64 { return nil },
+		idle:  idleTimes{byHome: map[string]*idleTime{}},
+		disks: dataDisks{dir: filepath.Join(stateDir, "disks")},
 	}
 }
 

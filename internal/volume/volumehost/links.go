@@ -54,7 +54,7 @@ func (c *conversation) checkLink(ctx context.Context, v volume) error {
 	switch _, err := os.Stat(v.link); {
 	case err != nil, target != v.dir:
 		return refuse("which is missing; mount its disk, create it empty")
-	case isOfSystem && !within(v.dir, "/run/media"): // where udisks mounts disks
+	case isOfSystem && !hostdata.IsOnMedia(v.dir):
 		return refuse("which belongs to the system; write that path in the Compose file")
 	case c.place.has(string(standby)) && !sameMount(c.place.dir(standby), c.disk.stagingFor(v.dir).staging):
 		return refuse("but the standby copy is on another disk; if the current data is intact, " +

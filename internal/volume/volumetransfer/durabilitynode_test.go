@@ -54,7 +54,7 @@ func (n *dataNode) startDaemon() {
 	host := volumehost.New(client, filepath.Join(n.engine.root, "state"), noLog)
 	host.Filled = func(name string) { n.store.Load().Arrived(name) }
 	host.Disposable = func(ctx context.Context, name string) bool { return n.store.Load().IsDisposable(ctx, name) }
-	host.SpaceNeeded = func() int64 { return n.store.Load().SpaceNeeded() }
+	host.SpaceNeeded = func() map[string]int64 { return n.store.Load().SpaceNeeded() }
 	host.RemoveContainer, host.Space = n.removeContainer, n.space
 	n.host = host
 	n.stopDaemon = func() {

@@ -79,8 +79,8 @@ func fullDisks(l *volumelist.List) (found []doctor.Finding) {
 			})
 		}
 		if i := slices.IndexFunc(entries, outdated); i >= 0 {
-			hint = fmt.Sprintf("Enlarge the disk, or run 'miniswarm volume rm --outdated %s'. That deletes the data from "+
-				"before its move, including any writes that a failover left behind.", entries[i].Name)
+			hint = fmt.Sprintf("Enlarge the disk, or run 'miniswarm volume rm --outdated %s --node %s'. That deletes the "+
+				"data from before its move, including any writes that a failover left behind.", entries[i].Name, largest.Node)
 		}
 		found = append(found, report(volumesCheck, hint, "a disk of %s has %s free of %s; it holds %s", largest.Node,
 			volumelist.Bytes(largest.Disk.Free), volumelist.Bytes(largest.Disk.Total),

@@ -56,7 +56,8 @@ func occupiedError(paths []string) error {
 		fmt.Fprintf(&commands, "  mv -nT '%s' '%[1]s.before-recovery'\n", strings.ReplaceAll(path, "'", `'\''`))
 	}
 	return fmt.Errorf("this machine has files at paths that the backup restores, and a recovery never overwrites "+
-		"those. Move them away, or empty a path that is a mount point:\n%sThen run the command again", &commands)
+		"those. Move them away, or empty a path that is a mount point:\n%s"+
+		"Where a link leads to one, create it empty. Then run the command again", &commands)
 }
 
 // addNestedPlaces adds the volumes whose host paths are within one that continues on this machine.

@@ -14,7 +14,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
-	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -71,14 +70,12 @@ func forceUpdate(ctx context.Context, cl client.APIClient, name string, warnings
 	return err
 }
 
-// checkNotWaitingForData refuses a service whose replica a forced update may start without its data.
+// checkNotWaitingForData refuses a service whose replica a forced update may start without its anonymous volumes.
 func checkNotWaitingForData(ctx context.Context, cl client.APIClient, svc swarm.Service) error {
 	tasks, err := tasklist.Get(ctx, cl, "service", svc.ID)
 	for _, t := range tasks {
 		isWaiting := t.Status.State == swarm.TaskStatePending && volumeplace.Waits(t.Status.Err)
-		isBlocked := t.Status.State == swarm.TaskStatePreparing && t.Status.Err != "" && !tasklist.HasEnded(t.DesiredState)
-		mayLackDisk := isBlocked && len(hostdata.Of(&svc.Spec)) > 0
-		if mayLackDisk || isWaiting && t.Labels[replicadata.LabelWritten] != "" {
+		if isWaiting && t.Labels[replicadata.LabelWritten] != "" {
 			return fmt.Errorf("service %s was not restarted, because its replica is pending: %s", svc.Spec.Name, t.Status.Err)
 		}
 	}

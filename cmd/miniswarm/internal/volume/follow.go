@@ -139,7 +139,7 @@ func reportEnd(out io.Writer, t api.Transfer, earlier bool) error {
 			lost = "it, with all writes that the copy lacks"
 		}
 		fmt.Fprintf(out, "What is left on %s is outdated, and no replica uses it. To delete %s, run:\n"+
-			"    miniswarm volume rm --outdated %s\n", t.From, lost, strings.Join(t.Volumes, " "))
+			"    miniswarm volume rm --outdated %s --node %[1]s\n", t.From, lost, strings.Join(t.Volumes, " "))
 	}
 	return err
 }
