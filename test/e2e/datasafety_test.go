@@ -72,6 +72,7 @@ func TestReleasesAccountForAnImagesVolume(t *testing.T) {
 
 	const startsFirst = saves + ", deploy: {update_config: {order: start-first}, rollback_config: {order: start-first}}"
 	export := regexp.MustCompile(`set aside.*'miniswarm (volume export \S+ -o) FILE`)
+	s.inside(": >db/data/dump") // saving the same bytes again would be no write
 	found := export.FindStringSubmatch(deploy(next, startsFirst, 0))
 	if found == nil {
 		t.Fatal("the release names no writes that were set aside")

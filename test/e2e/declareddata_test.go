@@ -95,7 +95,8 @@ func TestMovingCreatedDirectories(t *testing.T) {
 	}
 	redeploy() // every node has the path
 	c.runScript(t, third, removeOwn)
-	c.exits(t, 0, "volume move -q "+c.volume+" "+from, "replaces its outdated files", "app_db.1 runs on "+from)
+	c.exits(t, 0, "volume move -q "+c.volume+" "+from, "may have writes of its own", "app_db.1 runs on "+from)
+	expectNone(t, c.runScript(t, from, "ls "+root+"/app"), "replaced")
 	c.serves(t, "vm1")
 	c.exits(t, 0, "volume rm --outdated "+c.volume, "That includes the directory")
 	c.runScript(t, to, "cd "+root+`; rmdir app; test -z "$(ls -A)"`)

@@ -23,7 +23,8 @@ func TestAFullDiskExpiresOnlyWhatSeveralReplicasLeft(t *testing.T) {
 	c.untilPrinted(t, "doctor", `about 1\d\d\.\d MiB is set aside`)
 
 	leaveFree := func(mib int) {
-		c.runScript(t, "vm1", volumes+fmt.Sprintf("fallocate -l $(($(df -m --output=avail . | tail -1) - %d))M ../%[1]d", mib))
+		const fill = "fallocate -l $(($(df -m --output=avail . | tail -1) - %d))M ../filler-%[1]d"
+		c.runScript(t, "vm1", volumes+fmt.Sprintf(fill, mib))
 	}
 	leaveFree(480) // one volume is enough to get above 512 MiB
 	c.untilPrinted(t, "doctor", `had passed: app_db\.3_`)

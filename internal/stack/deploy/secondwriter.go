@@ -40,7 +40,9 @@ func (p *planner) checkSecondWriters() {
 
 // mayRun includes a replica that is starting, or waits for its node.
 func mayRun(svc swarm.Service) bool {
-	return svc.ServiceStatus != nil && svc.ServiceStatus.RunningTasks+svc.ServiceStatus.DesiredTasks > 0
+	st := svc.ServiceStatus
+	isJob := svc.Spec.Mode.ReplicatedJob != nil || svc.Spec.Mode.GlobalJob != nil
+	return st != nil && (st.RunningTasks > 0 || st.DesiredTasks > 0 && !isJob)
 }
 
 // isSameProgram ignores tags. Images that are built under their service's name change that name with the service.

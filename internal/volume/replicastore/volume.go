@@ -122,7 +122,8 @@ func (v *replicaVolume) create(ctx context.Context, m replicaMount) (record, err
 		if err := errors.Join(os.Mkdir(v.home, 0o701), os.WriteFile(v.path(hiddenFile), nil, 0o600)); err != nil {
 			return r, err
 		}
-		if isNewData := m.legacyDir == ""; isNewData && m.task.Labels[replicadata.LabelOneOfSeveral] != "" {
+		isNew := m.legacyDir == "" && !slices.Contains(replicadata.Paths(m.task), m.target) // no earlier task had it
+		if isNew && m.task.Labels[replicadata.LabelOneOfSeveral] != "" {
 			LetExpire(v.home)
 		}
 	}

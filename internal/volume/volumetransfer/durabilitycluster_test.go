@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -173,9 +174,25 @@ func (c *dataCluster) noteSingleReplica() {
 		for _, t := range n.serving() {
 			if t.ServiceID == s.ID && !t.Stopping {
 				for _, m := range n.programs[t.FullName()].mounts {
+					if c.ledger.permanent[m.volume] == "" {
+						c.noteEarlierCopies(m.volume, n)
+					}
 					c.ledger.permanent[m.volume] = "a single replica's"
 				}
 			}
+		}
+	}
+}
+
+// noteEarlierCopies is for a volume that becomes a single replica's. What its moves have left on other nodes has the
+// same name, but was left by one of several.
+func (c *dataCluster) noteEarlierCopies(volume string, home *dataNode) {
+	current := home.writesOf(volume)
+	isCurrent := func(id writeID) bool { return slices.Contains(current, id) }
+	for _, n := range c.nodes {
+		if _, err := os.Stat(n.engine.data(volume)); err == nil && n != home {
+			c.ledger.earlierCopies = append(c.ledger.earlierCopies, n.engine.data(volume))
+			c.ledger.replace(slices.DeleteFunc(n.writesOf(volume), isCurrent))
 		}
 	}
 }

@@ -29,7 +29,8 @@ type writeID int
 type write struct {
 	volume, origin string
 	lastUse        time.Time
-	// isReplaced is set if start-first or an edit may have replaced the version that has the write.
+	// isReplaced is set if start-first or an edit may have replaced the version that has the write, or if it is in one
+	// of the earlierCopies.
 	isReplaced bool
 	// excuse is why the write may be gone whatever its age. It ends when a replica uses the write again.
 	excuse string
@@ -40,7 +41,9 @@ type ledger struct {
 	writes map[writeID]*write
 	// permanent says why only a command may delete a volume, by its name.
 	permanent map[string]string
-	totals    map[string]int
+	// earlierCopies are the directories that moves had left of such volumes before.
+	earlierCopies []string
+	totals        map[string]int
 }
 
 func (l *ledger) acknowledge(w write) writeID {

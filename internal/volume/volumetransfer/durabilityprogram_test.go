@@ -131,7 +131,8 @@ func (p *program) write() {
 			method = inPlace
 		}
 		origin := fmt.Sprintf("%s, by %s on %s", method, p.name, p.node.id)
-		id := c.ledger.acknowledge(write{volume: m.volume, origin: origin, isReplaced: m.isContested})
+		isInEarlierCopy := !p.isReplica && slices.Contains(c.ledger.earlierCopies, p.node.engine.data(m.volume))
+		id := c.ledger.acknowledge(write{volume: m.volume, origin: origin, isReplaced: m.isContested || isInEarlierCopy})
 		c.logf("  write %d to %s (%s)", id, m.volume, origin)
 		c.must(m.write(id, method))
 	}
