@@ -40,7 +40,8 @@ func ofOtherNode(c container.Summary, nodeID string) bool {
 
 // runsTask reports whether a container runs, and was created for a task.
 func runsTask(c container.Summary) bool {
-	return (c.State == container.StateRunning || c.State == container.StatePaused) && HasTaskName(c)
+	hasProcesses := c.State == container.StateRunning || c.State == container.StatePaused
+	return hasProcesses && HasTaskName(c)
 }
 
 // HasTaskName reports whether a container has the name of the task in its labels. The labels alone prove nothing,

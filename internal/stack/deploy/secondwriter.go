@@ -41,8 +41,12 @@ func (p *planner) checkSecondWriters() {
 // mayRun includes a replica that is starting, or waits for its node.
 func mayRun(svc swarm.Service) bool {
 	st := svc.ServiceStatus
+	if st == nil {
+		return false
+	}
 	isJob := svc.Spec.Mode.ReplicatedJob != nil || svc.Spec.Mode.GlobalJob != nil
-	return st != nil && (st.RunningTasks > 0 || st.DesiredTasks > 0 && !isJob)
+	willStart := st.DesiredTasks > 0 && !isJob
+	return st.RunningTasks > 0 || willStart
 }
 
 // isSameProgram ignores tags. Images that are built under their service's name change that name with the service.
