@@ -23,6 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
+	"github.com/miniswarm/miniswarm/internal/base/shellword"
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
@@ -169,9 +170,9 @@ func createGrant(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 // serveCommand returns the forced command for a key's line in authorized_keys. It depends neither on PATH nor on
 // environment variables.
 func serveCommand(a api.GrantResponse) string {
-	command := clikit.ShellWord(cmp.Or(a.Program, "/usr/bin/miniswarm")) + " access serve " + a.Grant.Name
+	command := shellword.Of(cmp.Or(a.Program, "/usr/bin/miniswarm")) + " access serve " + a.Grant.Name
 	if a.Socket != "" && "unix://"+a.Socket != daemonclient.DefaultHost {
-		command += " --socket " + clikit.ShellWord(a.Socket)
+		command += " --socket " + shellword.Of(a.Socket)
 	}
 	return command
 }

@@ -9,6 +9,7 @@
 //   - silence says when so many nodes are unreachable that the leader doubts itself.
 //   - stacklabel has the label that names an object's stack.
 //   - bytesize and plural format sizes and counts.
+//   - shellword quotes the arguments of suggested commands.
 //   - timetext reads times and durations as people write them.
 //   - localpath translates between the paths of a client on Windows and those of nodes.
 //

@@ -1,12 +1,12 @@
-package clikit
+package shellword
 
 import "testing"
 
-func TestShellWordQuotesOnlyIfNeeded(t *testing.T) {
+func TestOfQuotesOnlyIfNeeded(t *testing.T) {
 	for word, want := range map[string]string{
 		"/tmp/my-labs": "/tmp/my-labs", "my labs": "'my labs'", "it's": `'it'\''s'`, "": "''",
 	} {
-		if got := ShellWord(word); got != want {
+		if got := Of(word); got != want {
 			t.Errorf("%q becomes %s, want %s", word, got, want)
 		}
 	}
