@@ -1,6 +1,9 @@
 package api
 
-import "github.com/docker/docker/api/types/swarm"
+import (
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/swarm"
+)
 
 // The routes with which a stack takes over from Docker Compose (package takeover). {id} is the stack's name.
 const (
@@ -15,11 +18,17 @@ type ComposeQuery struct {
 	Dir   string
 	// TakeOver announces a takeover, so that the leader refuses it early if the caller or a node is unfit.
 	TakeOver bool
+	// Details asks for [ComposeDetails], in a takeover. A leader of 0.8, which would not wait for them, drops it.
+	Details bool `json:",omitempty"`
+	// Data has volumes and absolute paths, for [ComposeResponse.OtherWriters].
+	Data []string `json:",omitempty"`
 }
 
 // ComposeResponse has the matching projects of all nodes.
 type ComposeResponse struct {
 	Projects []ComposeProject
+	// OtherWriters has those containers and mounts of other projects that can write to [ComposeQuery.Data].
+	OtherWriters []ComposeProject `json:",omitempty"`
 	// Unreachable names the nodes that are Ready, but have not responded.
 	Unreachable []string
 	// Skipped names those that were not asked, because they are down or too old.
@@ -28,9 +37,11 @@ type ComposeResponse struct {
 
 // ComposeProject is what one node has of a project.
 type ComposeProject struct {
-	Name, Dir    string
-	Files        []string
-	NodeID, Node string
+	Name, Dir     string
+	Files         []string
+	EnvFiles      []string `json:",omitempty"`
+	NodeID, Node  string
+	IsOtherWriter bool `json:",omitempty"`
 	// IsActive is set if the node accepts new tasks.
 	IsActive bool
 	// Containers are ordered by their replica numbers.
@@ -49,6 +60,24 @@ type ComposeContainer struct {
 	Running, StartsAtBoot, OneOff bool
 	Mounts                        []ComposeMount
 	Ports                         []swarm.PortConfig
+	Details                       *ComposeDetails `json:",omitempty"`
+}
+
+// ComposeDetails has what a takeover compares with the stack. Only an administrator gets it.
+type ComposeDetails struct {
+	Config, ImageConfig ComposeConfig
+	// Ports are as the Compose file declares them.
+	Ports       []swarm.PortConfig
+	FailedCheck *container.HealthcheckResult
+	// Written has the directories with files that only the container has. WrittenError says why they are unknown.
+	Written      []string
+	WrittenError string
+}
+
+// ComposeConfig has the settings that a container may inherit from its image.
+type ComposeConfig struct {
+	Env, Entrypoint, Cmd []string
+	Healthcheck          container.HealthConfig
 }
 
 // ComposeMount is a volume or a bind mount. Source is the volume's name, or an absolute path.

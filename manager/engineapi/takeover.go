@@ -49,6 +49,8 @@ func findCompose(c Manager, w http.ResponseWriter, r *http.Request, q api.Compos
 	stack, limit := r.PathValue("id"), composeTimeout
 	if !q.TakeOver && len(serviceNamesOf(snap, stack)) > 0 {
 		limit = composeRecheckTimeout
+	} else if q.TakeOver && q.Details {
+		limit += takeover.DiffTimeout
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), limit)
 	defer cancel()
@@ -60,6 +62,10 @@ func findCompose(c Manager, w http.ResponseWriter, r *http.Request, q api.Compos
 			response.Unreachable = append(response.Unreachable, nodename.In(snap, n.ID))
 		}
 		for _, p := range result.items {
+			list := &response.Projects
+			if p.IsOtherWriter {
+				list = &response.OtherWriters
+			}
 			if g := caller.Of(ctx).Grant; g != nil {
 				p = visibleToKey(p, stack, func(volume string) bool {
 					_, isReported := n.Volume(volume) // any other name counts as free for the key
@@ -68,7 +74,7 @@ func findCompose(c Manager, w http.ResponseWriter, r *http.Request, q api.Compos
 			}
 			p.NodeID, p.Node, p.IsActive = n.ID, nodename.In(snap, n.ID), n.Spec.Availability == swarm.NodeAvailabilityActive
 			if len(p.Containers)+len(p.Networks) > 0 {
-				response.Projects = append(response.Projects, p)
+				*list = append(*list, p)
 			}
 		}
 	}
@@ -106,7 +112,7 @@ func checkTakeOver(snap *cluster.Snapshot, r *http.Request) error {
 // visibleToKey returns what a deploy key needs to detect a conflict. Of a project with another name than its stack,
 // that is only who uses the key's own volumes.
 func visibleToKey(p api.ComposeProject, stack string, owns func(volume string) bool) (visible api.ComposeProject) {
-	isOwn := p.Name == stack
+	isOwn := p.Name == stack && !p.IsOtherWriter // which would confirm a path in the query
 	if isOwn {
 		visible.Name = p.Name
 		for _, n := range p.Networks {
@@ -128,6 +134,7 @@ func visibleToKey(p api.ComposeProject, stack string, owns func(volume string) b
 			shown.Ports = c.Ports
 		}
 		if isOwn || len(shown.Mounts) > 0 {
+			shown.Image = takeover.Program(c.Image)
 			visible.Containers = append(visible.Containers, shown)
 		}
 	}

@@ -44,3 +44,15 @@ func FindFiles(opts Options) ([]string, error) {
 	}
 	return []string{usualFiles[i]}, nil
 }
+
+// InputOf returns the names of a stack's files, and whether [FindFiles] has chosen the Compose files. Those are
+// named from the project's directory.
+func InputOf(s *Stack) (files, envFiles []string, areDefault bool) {
+	for _, f := range s.opts.Files {
+		if relative, err := filepath.Rel(filepath.Dir(s.opts.Files[0].Name), f.Name); err == nil && s.opts.NameAfterDir {
+			f.Name = relative
+		}
+		files = append(files, filepath.ToSlash(f.Name))
+	}
+	return files, s.opts.EnvFiles, s.opts.NameAfterDir
+}

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -18,18 +19,20 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 // Compose's labels. It also puts the first two on the images that it builds, from which any container inherits them.
 const (
-	labelProject = "com.docker.compose.project"
-	labelService = "com.docker.compose.service"
-	labelOneOff  = "com.docker.compose.oneoff"
-	labelNumber  = "com.docker.compose.container-number"
-	labelDir     = "com.docker.compose.project.working_dir"
-	labelFiles   = "com.docker.compose.project.config_files"
+	labelProject  = "com.docker.compose.project"
+	labelService  = "com.docker.compose.service"
+	labelOneOff   = "com.docker.compose.oneoff"
+	labelNumber   = "com.docker.compose.container-number"
+	labelDir      = "com.docker.compose.project.working_dir"
+	labelFiles    = "com.docker.compose.project.config_files"
+	labelEnvFiles = "com.docker.compose.project.environment_file"
 )
 
 // anonymousName also works before Docker Engine 23, which gives such volumes no label.
@@ -59,13 +62,17 @@ func (h Host) find(ctx context.Context, q api.ComposeQuery) (found []api.Compose
 		}
 	}
 	slices.Sort(names)
+	deadline := time.Now().Add(takeover.DiffTimeout)
 	for _, name := range slices.Compact(names) {
 		if name == "" {
 			continue
 		}
-		p := api.ComposeProject{Name: name}
+		p := newProject(name, members[name])
 		for _, c := range members[name] {
 			described, err := h.describe(ctx, c)
+			if err == nil && q.TakeOver && q.Details && !described.OneOff {
+				err = h.addDetails(ctx, &described, deadline)
+			}
 			if cerrdefs.IsNotFound(err) {
 				continue
 			} else if err != nil {
@@ -75,7 +82,6 @@ func (h Host) find(ctx context.Context, q api.ComposeQuery) (found []api.Compose
 				described.Digests, _ = h.Engine.ImageDigests(ctx, c.ImageID) // the image may have been removed
 			}
 			p.Containers = append(p.Containers, described)
-			p.Dir, p.Files = c.Labels[labelDir], strings.Split(c.Labels[labelFiles], ",")
 		}
 		if p.Networks, err = h.networksOf(ctx, name); err != nil {
 			return nil, fmt.Errorf("list networks: %w", err)
@@ -83,6 +89,47 @@ func (h Host) find(ctx context.Context, q api.ComposeQuery) (found []api.Compose
 		if len(p.Containers)+len(p.Networks) > 0 {
 			found = append(found, p)
 		}
+	}
+	isFound := func(c container.Summary) bool { return projectOf(c) == "" || slices.Contains(names, projectOf(c)) }
+	writers, err := h.writersOf(ctx, q.Data, slices.DeleteFunc(all, isFound))
+	return append(found, writers...), err
+}
+
+// newProject takes the files from the newest container, because Compose relabels only those that it recreates.
+func newProject(name string, members []container.Summary) api.ComposeProject {
+	var newest container.Summary
+	for _, c := range members {
+		if c.Created >= newest.Created && c.Labels[labelOneOff] != "True" {
+			newest = c
+		}
+	}
+	list := func(label string) []string {
+		return strings.FieldsFunc(newest.Labels[label], func(r rune) bool { return r == ',' })
+	}
+	return api.ComposeProject{
+		Name: name, Dir: newest.Labels[labelDir], Files: list(labelFiles), EnvFiles: list(labelEnvFiles),
+	}
+}
+
+// writersOf describes the containers that can write to any of the data, each as a project with only those mounts.
+func (h Host) writersOf(ctx context.Context, data []string, all []container.Summary) ([]api.ComposeProject, error) {
+	writes := func(m container.MountPoint) bool {
+		return takeover.WritesAny(api.ComposeMount{Source: cmp.Or(m.Name, path.Clean(m.Source)), ReadOnly: !m.RW}, data)
+	}
+	var found []api.ComposeProject
+	for _, c := range all {
+		if !slices.ContainsFunc(c.Mounts, writes) {
+			continue
+		}
+		w, err := h.describe(ctx, c)
+		if cerrdefs.IsNotFound(err) {
+			continue
+		} else if err != nil {
+			return nil, fmt.Errorf("inspect container %.12s: %w", c.ID, err)
+		}
+		w.Mounts = slices.DeleteFunc(w.Mounts, func(m api.ComposeMount) bool { return !takeover.WritesAny(m, data) })
+		found = append(found,
+			api.ComposeProject{Name: projectOf(c), IsOtherWriter: true, Containers: []api.ComposeContainer{w}})
 	}
 	return found, nil
 }

@@ -148,7 +148,7 @@ func (d *deployment) checkWithLeader(ctx context.Context) error {
 }
 
 func (d *deployment) checkImages(ctx context.Context) error {
-	d.digests = d.queryRegistries(ctx)
+	d.digests, d.hasDigests = d.queryRegistries(ctx), true
 	d.imageProblems = d.missingImages(ctx)
 	return ctx.Err()
 }

@@ -61,7 +61,8 @@ type facts struct {
 	// unbuilt has the images that a dry run would build for the first time.
 	unbuilt []string
 	// digests has the images that were looked up and found in their registries.
-	digests map[string]string
+	digests    map[string]string
+	hasDigests bool
 	// clusterImages has the images stored in the cluster, if findPushed has had to list them.
 	clusterImages []api.Image
 

@@ -129,12 +129,13 @@ func TestTakeoverChangesNoImageVersion(t *testing.T) {
 	}{
 		{had, true, "{shop_db postgres:latest@" + had},
 		{had, false, "{shop_db postgres:latest@" + had},
-		{"", true, "{shop_db postgres "},
+		{"", true, "was not resolved"},
 		{"sha256:b", true, "another version of postgres"},
 		{"sha256:b", false, "the version that last used its data"},
 	} {
 		f := shopFacts(t, t.TempDir())
 		f.TakeOver, f.deployed, f.digests = true, nil, map[string]string{"postgres": c.inRegistry}
+		f.hasDigests = true
 		f.composeSources = []api.NodeSources{
 			{Services: []string{"shop_db", "shop_web"}, Allowed: cluster.Allowance{Privileged: true}},
 		}

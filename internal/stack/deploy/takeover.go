@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,15 +9,14 @@ import (
 	"path"
 	"runtime"
 	"slices"
-	"strings"
 
+	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/localpath"
-	"github.com/miniswarm/miniswarm/internal/image/imagebuild"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
@@ -26,7 +26,10 @@ import (
 
 // findCompose asks for the project in the background, until ctx ends. await adds the response to the facts.
 func (d *deployment) findCompose(ctx context.Context) (await func(context.Context) error) {
-	q := api.ComposeQuery{Names: []string{d.name, d.stack.Project}, Dir: d.projectDir(), TakeOver: d.TakeOver}
+	q := api.ComposeQuery{
+		Names: []string{d.name, d.stack.Project}, Dir: d.projectDir(), Data: d.takeoverFacts().AddedData(),
+		TakeOver: d.TakeOver, Details: d.TakeOver,
+	}
 	var found api.ComposeResponse
 	var g errgroup.Group
 	cl := d.env.Client()
@@ -64,10 +67,15 @@ func (f *facts) takeoverFacts() takeover.Facts {
 	t := takeover.Facts{
 		Requested: f.TakeOver, Stack: f.name, Dir: f.projectDir(), Waves: f.waves,
 		Services: make(map[string]takeover.Service), ComposeResponse: f.underCompose, Nodes: f.composeSources,
+		Force: f.Force, IsComplete: f.hasDigests,
 	}
+	t.Input.Files, t.Input.EnvFiles, t.Input.AreDefault = compose.InputOf(f.stack)
 	for _, spec := range f.specs.Services {
-		_, isDeployed := f.deployed[spec.Name]
-		t.Services[f.key(spec.Name)] = takeover.Service{ServiceSpec: spec, IsDeployed: isDeployed}
+		old, isDeployed := f.deployed[spec.Name]
+		t.Services[f.key(spec.Name)] = takeover.Service{
+			ServiceSpec: spec, Image: f.imageFacts(spec), IsDeployed: isDeployed,
+			DeployedMounts: cmp.Or(old.Spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Mounts,
+		}
 	}
 	for _, n := range f.specs.Networks {
 		t.Networks = append(t.Networks, n.Name)
@@ -87,25 +95,17 @@ func (p *planner) isLeftToTakeover(networkID string) bool {
 	return len(t.Refusals) > 0 || t.Project != nil && slices.ContainsFunc(t.Project.Networks, isIt)
 }
 
-// composeDigests returns the digests of the image that a new service has under Compose, if its name is the same.
-func (p *planner) composeDigests(step deployStep) (digests []string, isRunning bool) {
-	image := step.spec.TaskTemplate.ContainerSpec.Image
-	if step.old.ID != "" || strings.Contains(image, "@") {
-		return nil, false
+func (f *facts) imageFacts(spec swarm.ServiceSpec) takeover.Image {
+	name := spec.TaskTemplate.ContainerSpec.Image
+	hasBuild, isNamed := f.stack.HasBuild(f.key(spec.Name))
+	isPulled := isNamed && !f.Build && f.digests[name] != ""
+	return takeover.Image{
+		Digest: f.digests[name], IsBuilt: isStoredImage(name) || hasBuild && !isPulled,
+		KeepsVersion: f.pullPolicy(spec.Name) != compose.PullAlways || f.ResolveImage == "never",
 	}
-	for _, c := range p.plan.takeover.Project.Containers {
-		isPredecessor := c.Service == p.key(step.spec.Name) && c.Image == image && !c.OneOff
-		for _, ref := range c.Digests {
-			if _, digest, _ := strings.Cut(ref, "@"); isPredecessor && repository(ref) == repository(image) {
-				digests, isRunning = append(digests, digest), isRunning || c.Running
-			}
-		}
-	}
-	return digests, isRunning
 }
 
-// planTakeoverImages keeps the image versions that Compose runs, and refuses a tag that would move. A newer database
-// may convert its files, and then there is no way back.
+// planTakeoverImages gives services the versions that they keep, and the takeover's pulls their images.
 func (p *planner) planTakeoverImages(steps []deployStep) {
 	pulls := p.plan.takeover.Steps.Pulls
 	for n, step := range steps {
@@ -114,24 +114,10 @@ func (p *planner) planTakeoverImages(steps []deployStep) {
 			continue
 		}
 		c := *step.spec.TaskTemplate.ContainerSpec
-		had, isRunning := p.composeDigests(step)
-		digest := p.digests[c.Image]
-		switch {
-		case isRunning && p.pullPolicy(step.spec.Name) != compose.PullAlways:
-			c.Image = withDigest(c.Image, had[0])
-			steps[n].spec.TaskTemplate.ContainerSpec, pulls[i].Image = &c, c.Image
-		case !step.resolvesImage || digest == "": // perhaps only the node has the image
-			pulls[i].Image = c.Image
-		case len(had) == 0 || slices.Contains(had, digest): // pulling the tag would change what Compose returns to
-			pulls[i].Image = withDigest(c.Image, digest)
-		case isRunning:
-			p.refuse(fmt.Errorf("cannot take over: %s would get another version of %s than it has under Compose; add "+
-				"'pull_policy: missing' to keep it, or first run 'docker compose up -d --pull always'",
-				step.spec.Name, c.Image))
-		default: // an earlier stack may have run the newer version on this data
-			p.refuse(fmt.Errorf("cannot take over: the tag of %s has moved since Compose ran it; give %s the version "+
-				"that last used its data:\n    image: %s  # Compose's\n    image: %s  # the newest",
-				c.Image, step.spec.Name, withDigest(c.Image, had[0]), withDigest(c.Image, digest)))
+		c.Image = cmp.Or(p.plan.takeover.Images[step.spec.Name], c.Image)
+		steps[n].spec.TaskTemplate.ContainerSpec, pulls[i].Image = &c, c.Image
+		if digest := p.digests[c.Image]; step.resolvesImage && digest != "" {
+			pulls[i].Image = takeover.WithDigest(c.Image, digest) // pulling the tag would change what Compose returns to
 		}
 	}
 }
@@ -143,14 +129,6 @@ func (p *planner) planTakeoverHostnames(steps []deployStep) {
 		name := facts.Hostname(p.key(step.spec.Name), p.plan.takeover)
 		steps[i].spec.Labels = replicadata.WithHostname(step.spec.Labels, name)
 	}
-}
-
-func withDigest(image, digest string) string {
-	tagged, err := imagebuild.Tagged(image)
-	if err != nil { // it has a digest
-		return image
-	}
-	return tagged + "@" + digest
 }
 
 // takeOver stops the project. It prints the way back first, because the command may be killed at any time.

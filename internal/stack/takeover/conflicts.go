@@ -70,7 +70,7 @@ func (f Facts) sharedWith(c api.ComposeContainer) (shared []string) {
 				shared = append(shared, describe(theirs))
 			}
 		}
-		for _, ours := range cmp.Or(s.EndpointSpec, &swarm.EndpointSpec{}).Ports {
+		for _, ours := range s.ports() {
 			if slices.ContainsFunc(c.Ports, func(p swarm.PortConfig) bool { return cluster.PortsOverlap(p, ours) }) {
 				shared = append(shared, fmt.Sprint("port ", ours.PublishedPort))
 			}

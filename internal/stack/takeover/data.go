@@ -21,7 +21,8 @@ import (
 func (f Facts) NeedsNodes() bool {
 	hasUnchecked := len(f.Unreachable)+len(f.Skipped) > 0
 	mayShareData := hasUnchecked && len(f.newData()) > 0
-	return f.Requested || mayShareData
+	mayMeetWriter := len(f.Projects)+len(f.OtherWriters) > 0 && len(f.AddedData()) > 0
+	return f.Requested || mayShareData || mayMeetWriter
 }
 
 // newData returns the volumes and paths that the stack will write, unless it is deployed already.
@@ -198,6 +199,10 @@ func hasAny(n api.NodeSources, mounts []api.ComposeMount) bool {
 }
 
 func (s Service) mounts() []mount.Mount { return s.TaskTemplate.ContainerSpec.Mounts }
+
+func (s Service) ports() []swarm.PortConfig {
+	return cmp.Or(s.EndpointSpec, &swarm.EndpointSpec{}).Ports
+}
 
 func (s Service) mayRunOn(n api.NodeSources) bool {
 	return !n.Drained && slices.Contains(n.Services, s.Name) && n.Allowed.Covers(s.needs())

@@ -2,6 +2,7 @@ package takeover
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -18,8 +20,11 @@ import (
 // Facts are the input of [Decide].
 type Facts struct {
 	// Requested is --take-over.
-	Requested  bool
+	Requested, Force bool
+	// IsComplete is set once the services have their final mounts, and their images have been looked up.
+	IsComplete bool
 	Stack, Dir string
+	Input      Input
 	// Services are by their keys in the Compose file, and Waves has those in the order of depends_on.
 	Services map[string]Service
 	Waves    [][]string
@@ -33,7 +38,9 @@ type Facts struct {
 // Service is a service of the stack, as it is about to be deployed.
 type Service struct {
 	swarm.ServiceSpec
-	IsDeployed bool
+	Image          Image
+	IsDeployed     bool
+	DeployedMounts []mount.Mount
 }
 
 // Plan is the result of [Decide].
@@ -43,6 +50,8 @@ type Plan struct {
 	// Project is nil unless it is to be taken over. The pulls of its Steps still lack their images.
 	Project *api.ComposeProject
 	Steps   api.TakeOverRequest
+	// Images has those that keep Compose's version, by the names of their services.
+	Images map[string]string
 }
 
 // decider is one call of [Decide].
@@ -53,7 +62,7 @@ type decider struct {
 
 // Decide says whether the stack may be deployed, and what must be done to the project first.
 func Decide(f Facts) Plan {
-	d := &decider{Facts: f}
+	d := &decider{Facts: f, Plan: Plan{Images: make(map[string]string)}}
 	same := slices.DeleteFunc(slices.Clone(f.Projects), func(p api.ComposeProject) bool { return !f.isSameProject(p) })
 	inTheWay := slices.DeleteFunc(slices.Clone(same), func(p api.ComposeProject) bool { return len(f.conflicts(p)) == 0 })
 	if len(inTheWay) > 0 {
@@ -81,6 +90,7 @@ func Decide(f Facts) Plan {
 		d.warn("nothing is taken over, because no node has containers of Docker Compose project %s", f.Stack)
 	}
 	d.checkOtherNodes()
+	d.checkOtherWriters()
 	return d.Plan
 }
 
@@ -113,6 +123,12 @@ func (d *decider) refuseWithoutFlag(p api.ComposeProject) {
 
 func (d *decider) takeOver(p api.ComposeProject) {
 	d.Project, d.Steps = &p, api.TakeOverRequest{NodeID: p.NodeID, Project: p.Name}
+	if slices.ContainsFunc(p.Containers, d.isNew) {
+		d.compareInput(p)
+	}
+	if len(d.Refusals) > 0 {
+		return // other files may explain all other differences
+	}
 	for _, n := range p.Networks {
 		if len(n.Guests) > 0 {
 			d.refuse("network %s is also used by %s; run 'docker network disconnect %[1]s CONTAINER' on %[3]s first",
@@ -138,6 +154,9 @@ func (d *decider) takeOver(p api.ComposeProject) {
 	slices.Reverse(d.Steps.Stop)
 	for _, key := range slices.Sorted(maps.Keys(d.Services)) {
 		d.planService(d.Services[key], replicas[key])
+		if !d.Services[key].IsDeployed {
+			d.compare(d.Services[key], replicas[key])
+		}
 	}
 }
 
@@ -153,14 +172,35 @@ func (f Facts) isNew(c api.ComposeContainer) bool {
 }
 
 func (d *decider) refuse(format string, args ...any) {
-	err := fmt.Errorf("cannot take over: "+format, args...)
+	d.addRefusal(fmt.Errorf("cannot take over: "+format, args...))
+}
+
+// refuseUnlessForced leaves only a warning if the user has given --force.
+func (d *decider) refuseUnlessForced(problem, remedy string) {
+	if d.Force {
+		d.warn("%s", problem)
+		return
+	}
+	if d.Requested {
+		problem = "cannot take over: " + problem
+	}
+	d.addRefusal(advice.Add(errors.New(problem), "%s\nTo deploy anyway, add --force.", remedy))
+}
+
+func (d *decider) addRefusal(err error) {
 	if !slices.ContainsFunc(d.Refusals, func(e error) bool { return e.Error() == err.Error() }) { // as for each replica
 		d.Refusals = append(d.Refusals, err)
 	}
 }
 
 func (d *decider) warn(format string, args ...any) {
-	d.Warnings = append(d.Warnings, "Warning: "+fmt.Sprintf(format, args...)+".")
+	d.say("Warning: " + fmt.Sprintf(format, args...) + ".")
+}
+
+func (d *decider) say(line string) {
+	if !slices.Contains(d.Warnings, line) {
+		d.Warnings = append(d.Warnings, line)
+	}
 }
 
 // Title names a project and its node. A deploy key may not know the name.

@@ -54,6 +54,9 @@ func newBlog(changes ...change) *blog {
 	}}
 	b.project = &b.Projects[0]
 	b.db, b.web = &b.project.Containers[0], &b.project.Containers[1]
+	b.IsComplete, b.db.Details, b.web.Details = true, &api.ComposeDetails{}, &api.ComposeDetails{Ports: b.web.Ports}
+	b.db.Name, b.db.Image, b.container("db").Image = "blog-db-1", "postgres", "postgres"
+	b.web.Image, b.container("web").Image = "web", "web"
 	for _, c := range changes {
 		c(b)
 	}
@@ -61,6 +64,10 @@ func newBlog(changes ...change) *blog {
 		b.Nodes = nil
 	}
 	return b
+}
+
+func (b *blog) container(key string) *swarm.ContainerSpec {
+	return b.Services[key].TaskTemplate.ContainerSpec
 }
 
 func (b *blog) mount(key string) *mount.Mount { return &b.Services[key].mounts()[0] }
@@ -106,7 +113,7 @@ func twoNodes(b *blog) {
 
 func deployed(b *blog) {
 	for key, s := range b.Services {
-		b.Services[key] = Service{s.ServiceSpec, true}
+		b.Services[key] = Service{ServiceSpec: s.ServiceSpec, IsDeployed: true, DeployedMounts: s.mounts()}
 	}
 }
 
@@ -157,8 +164,9 @@ func TestSteps(t *testing.T) {
 		changes []change
 		want    string
 	}{
-		"staging":                  {[]change{renamed, laptop, noPort}, nothing},
-		"a backup tool":            {[]change{renamed, otherServices}, nothing},
+		"staging": {[]change{renamed, laptop, noPort}, nothing},
+		"a backup tool": {[]change{renamed, otherServices, func(b *blog) { b.web.Image = "restic" }},
+			"stop [], lend [], 0 pulls, 1 warnings"},
 		"stopped beside the stack": {[]change{stopped, deployed, startsAtBoot}, nothing},
 		"a tool of the same name":  {[]change{deployed, otherServices, noNetwork}, nothing},
 		"stopped and harmless":     {[]change{stopped, noNetwork, noAnonymous}, nothing},

@@ -5,6 +5,8 @@
 //	composehost/find.go                    describes the containers and networks
 //	takeover/conflicts.go                  finds what the project shares with the stack
 //	takeover/decide.go, data.go            refuse, or plan the steps of --take-over
+//	takeover/compare.go                    compares what runs with what would run, with the next four files
+//	  inputfiles.go, images.go, otherwriters.go, writtenfiles.go
 //	composehost/stop.go                    performs them, after the leader has made the nodes pull the images
 //	internal/volume/replicastore/loans.go  moves the data of anonymous volumes to the replicas, and back
 //

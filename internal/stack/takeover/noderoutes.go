@@ -1,5 +1,11 @@
 package takeover
 
+import "time"
+
+// DiffTimeout limits a node's search for the files that containers have written. The engine reads whole images for it.
+// The whole request must end within the 20 s that a manager allows.
+const DiffTimeout = 12 * time.Second
+
 // The routes of a node, which only the leader calls.
 const (
 	PathFind   = "/compose/find"   // api.ComposeQuery; []api.ComposeProject

@@ -5,6 +5,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/client"
 )
 
@@ -28,8 +29,20 @@ func (e CopyEngine) DisableRestart(ctx context.Context, id string) error {
 
 // ImageDigests returns the references by which registries know an image, as REPOSITORY@DIGEST.
 func (e CopyEngine) ImageDigests(ctx context.Context, id string) ([]string, error) {
-	return call(ctx, e.Adapter, func(cli *client.Client) ([]string, error) {
-		image, err := cli.ImageInspect(ctx, id)
-		return image.RepoDigests, err
+	found, err := e.InspectImage(ctx, id)
+	return found.RepoDigests, err
+}
+
+// InspectImage describes an image.
+func (e CopyEngine) InspectImage(ctx context.Context, id string) (image.InspectResponse, error) {
+	return call(ctx, e.Adapter, func(cli *client.Client) (image.InspectResponse, error) {
+		return cli.ImageInspect(ctx, id)
+	})
+}
+
+// Changes lists the files in which a container differs from its image.
+func (e CopyEngine) Changes(ctx context.Context, id string) ([]container.FilesystemChange, error) {
+	return call(ctx, e.Adapter, func(cli *client.Client) ([]container.FilesystemChange, error) {
+		return cli.ContainerDiff(ctx, id)
 	})
 }

@@ -52,7 +52,8 @@ func DeployCommand(dc CLI) *cobra.Command {
 		"Build images even if they already exist")
 	f.BoolVar(&opts.Prune, "prune", false,
 		"Remove services that are no longer in the Compose files, or whose profile is not active")
-	f.BoolVar(&opts.Force, "force", false, "Deploy even if the files appear to belong to a different project")
+	f.BoolVar(&opts.Force, "force", false,
+		"Deploy despite signs of a different project, a second writer or an unsafe takeover")
 	f.BoolVar(&opts.SendFiles, "send-files", false,
 		"Upload the project's files and read-only directories even if they exist on the nodes")
 	f.BoolVar(&opts.TakeOver, "take-over", false,

@@ -1,0 +1,67 @@
+package takeover
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/shellword"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+)
+
+// maxWritten limits the directories in a warning. A package upgrade in a container writes to hundreds.
+const maxWritten = 12
+
+// WrittenDirectories returns where a container has written outside its mounts, temporary and cache paths. A new
+// directory stands for all that is in it. A result beyond maxWritten is cut after one more.
+func WrittenDirectories(changes []container.FilesystemChange, mounts []string) []string {
+	isAdded, isParent := make(map[string]bool), make(map[string]bool)
+	for _, c := range changes {
+		isAdded[c.Path], isParent[path.Dir(c.Path)] = c.Kind == container.ChangeAdd, true
+	}
+	holdsNoData := func(p string) bool {
+		isMounted := slices.ContainsFunc(mounts, func(target string) bool { return hostdata.IsWithin(p, target) })
+		isRuntimeFile := path.Base(p) == "docker-init" || slices.Contains([]string{".pid", ".sock"}, path.Ext(p))
+		return isRuntimeFile || isMounted || replicadata.IsInScratch(p)
+	}
+	written := make(map[string]bool)
+	for _, c := range changes {
+		isWritten := c.Kind != container.ChangeDelete && !isParent[c.Path]
+		if !isWritten || holdsNoData(c.Path) {
+			continue
+		}
+		dir := path.Dir(c.Path)
+		for dir != "/" && isAdded[path.Dir(dir)] {
+			dir = path.Dir(dir)
+		}
+		if dir == "/" {
+			dir = c.Path
+		}
+		written[dir] = true
+	}
+	return slices.Sorted(maps.Keys(written))[:min(len(written), maxWritten+1)]
+}
+
+func (d *decider) warnOfWrittenFiles(s Service, c api.ComposeContainer) {
+	var list []string
+	for i, dir := range c.Details.Written {
+		if i == maxWritten {
+			dir = "..."
+		}
+		list = append(list, shellword.Of(dir))
+	}
+	switch {
+	case c.Details.WrittenError != "":
+		d.warn("%s starts without the files that container %s has written outside its mounts, and they cannot be "+
+			"listed (%s). To see them, run 'docker diff %[2]s'", s.Name, c.Name, c.Details.WrittenError)
+	case len(list) > 0:
+		d.warn("%s starts without the files that container %s has written to %s. They stay in that container, and "+
+			"'docker diff %[2]s' lists them. To keep a directory, stop the container, run "+
+			"'docker cp -a %[2]s:DIRECTORY .', and mount the copy", s.Name, c.Name, strings.Join(list, ", "))
+	}
+}
