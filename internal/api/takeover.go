@@ -65,7 +65,10 @@ type ComposeContainer struct {
 
 // ComposeDetails has what a takeover compares with the stack. Only an administrator gets it.
 type ComposeDetails struct {
+	// Files and EnvFiles are those of the command that created the container.
+	Files, EnvFiles     []string
 	Config, ImageConfig ComposeConfig
+	IsImageUntagged     bool
 	// Ports are as the Compose file declares them.
 	Ports       []swarm.PortConfig
 	FailedCheck *container.HealthcheckResult

@@ -40,7 +40,7 @@ mkdir -p $root/uploads/2 $root/tmp; touch $root/uploads/2/a $root/tmp/a $root/va
 	expectNone(t, out, "hunter2", "development")
 
 	out = p.shell("! " + matching)
-	expectParts(t, out, "fails its health check", "/***/curl", "has written to /uploads. ", "1 replica instead of 2")
+	expectParts(t, out, "fails its health check", "/***/curl", "mounts, to /uploads. ", "1 replica instead of 2")
 	expectNone(t, out, "hunter2", "blog_db differs", "blog-worker-1")
 
 	p.shell(fmt.Sprintf(`sed -i /healthcheck/d compose.yml; mkdir /etc/other; cd /etc/other

@@ -24,6 +24,7 @@ func (h Host) addDetails(ctx context.Context, c *api.ComposeContainer, deadline 
 		return err
 	}
 	d := &api.ComposeDetails{Ports: declaredPorts(have.HostConfig), FailedCheck: failedCheck(have.State)}
+	d.Files, d.EnvFiles = splitList(have.Config.Labels[labelFiles]), splitList(have.Config.Labels[labelEnvFiles])
 	d.Config = api.ComposeConfig{
 		Env: have.Config.Env, Entrypoint: have.Config.Entrypoint, Cmd: have.Config.Cmd,
 		Healthcheck: *cmp.Or(have.Config.Healthcheck, &container.HealthConfig{}),
@@ -32,6 +33,7 @@ func (h Host) addDetails(ctx context.Context, c *api.ComposeContainer, deadline 
 	if err != nil && !cerrdefs.IsNotFound(err) {
 		return fmt.Errorf("inspect its image: %w", err)
 	}
+	d.IsImageUntagged = len(image.RepoTags) == 0
 	if own := image.Config; own != nil {
 		d.ImageConfig = api.ComposeConfig{
 			Env: own.Env, Entrypoint: own.Entrypoint, Cmd: own.Cmd,

@@ -103,12 +103,14 @@ func newProject(name string, members []container.Summary) api.ComposeProject {
 			newest = c
 		}
 	}
-	list := func(label string) []string {
-		return strings.FieldsFunc(newest.Labels[label], func(r rune) bool { return r == ',' })
-	}
 	return api.ComposeProject{
-		Name: name, Dir: newest.Labels[labelDir], Files: list(labelFiles), EnvFiles: list(labelEnvFiles),
+		Name: name, Dir: newest.Labels[labelDir],
+		Files: splitList(newest.Labels[labelFiles]), EnvFiles: splitList(newest.Labels[labelEnvFiles]),
 	}
+}
+
+func splitList(label string) []string {
+	return strings.FieldsFunc(label, func(r rune) bool { return r == ',' })
 }
 
 // writersOf describes the containers that can write to any of the data, each as a project with only those mounts.

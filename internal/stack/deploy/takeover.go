@@ -67,7 +67,7 @@ func (f *facts) takeoverFacts() takeover.Facts {
 	t := takeover.Facts{
 		Requested: f.TakeOver, Stack: f.name, Dir: f.projectDir(), Waves: f.waves,
 		Services: make(map[string]takeover.Service), ComposeResponse: f.underCompose, Nodes: f.composeSources,
-		Force: f.Force, IsComplete: f.hasDigests,
+		Force: f.Force, DryRun: f.DryRun, IsComplete: f.hasDigests,
 	}
 	t.Input.Files, t.Input.EnvFiles, t.Input.AreDefault = compose.InputOf(f.stack)
 	for _, spec := range f.specs.Services {
@@ -97,10 +97,8 @@ func (p *planner) isLeftToTakeover(networkID string) bool {
 
 func (f *facts) imageFacts(spec swarm.ServiceSpec) takeover.Image {
 	name := spec.TaskTemplate.ContainerSpec.Image
-	hasBuild, isNamed := f.stack.HasBuild(f.key(spec.Name))
-	isPulled := isNamed && !f.Build && f.digests[name] != ""
 	return takeover.Image{
-		Digest: f.digests[name], IsBuilt: isStoredImage(name) || hasBuild && !isPulled,
+		Digest: f.digests[name], IsBuilt: isStoredImage(name) || slices.Contains(f.unbuilt, name),
 		KeepsVersion: f.pullPolicy(spec.Name) != compose.PullAlways || f.ResolveImage == "never",
 	}
 }

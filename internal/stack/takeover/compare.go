@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
@@ -20,19 +21,23 @@ import (
 // This file compares a service with the containers that it replaces. No message has the value of a variable, or a
 // command, which may contain one.
 
-// compare reports how a new service would differ from its replicas under Compose.
+// compare reports how a new service would differ from its replicas under Compose. It waits for complete facts, so that
+// the user sees everything at once that --force would override.
 func (d *decider) compare(s Service, replicas []api.ComposeContainer) {
+	if !d.IsComplete {
+		return
+	}
 	d.compareCount(s, replicas)
 	d.compareImage(s, replicas)
 	for _, c := range replicas {
 		if c.Details == nil {
-			d.warn("health, settings and written files are not compared, because %s or the leader is older than 0.9",
-				d.Project.Node)
+			d.warn("health, settings, written files and other writers are not checked, because %s or the leader is "+
+				"older than 0.9", d.Project.Node)
 			continue
 		}
 		wanted := s.config(c.Details.ImageConfig)
 		d.compareHealth(s, c, wanted)
-		d.warnOfWrittenFiles(s, c)
+		d.warnOfWrittenFiles(c)
 		if ours, theirs := portList(s.ports()), portList(c.Details.Ports); ours != theirs {
 			d.differs(s, "ports %s instead of %s", ours, theirs)
 		}
@@ -75,15 +80,20 @@ func (d *decider) compareCount(s Service, replicas []api.ComposeContainer) {
 		}
 	}
 	if ours := volumeplace.Concurrency(&s.ServiceSpec); ours != theirs {
-		d.differs(s, "%s instead of %d", plural.Count(ours, "replica"), theirs)
+		d.differs(s, "starts %s instead of %d", plural.Count(ours, "replica"), theirs)
 	}
 }
 
 // compareHealth refuses a check that fails. Compose sends traffic to such a container, but a stack does not.
 func (d *decider) compareHealth(s Service, c api.ComposeContainer, wanted api.ComposeConfig) {
-	ours, theirs := wanted.Healthcheck, c.Details.Config.Healthcheck
-	isKept := slices.Equal(ours.Test, theirs.Test) && ours.Timeout == theirs.Timeout
-	if failed := c.Details.FailedCheck; failed != nil && isKept && volumeplace.Concurrency(&s.ServiceSpec) > 0 {
+	const defaultTimeout = 30 * time.Second
+	ours, theirs, failed := wanted.Healthcheck, c.Details.Config.Healthcheck, c.Details.FailedCheck
+	if failed == nil || volumeplace.Concurrency(&s.ServiceSpec) == 0 {
+		return
+	}
+	limit := cmp.Or(theirs.Timeout, defaultTimeout)
+	getsNeededTime := failed.End.Sub(failed.Start) >= limit && cmp.Or(ours.Timeout, defaultTimeout) > limit
+	if slices.Equal(ours.Test, theirs.Test) && !getsNeededTime {
 		d.refuseUnlessForced(
 			fmt.Sprintf("container %s fails its health check, so %s would get no traffic (exit code %d: %.300q)",
 				c.Name, s.Name, failed.ExitCode, withoutValues(strings.TrimSpace(failed.Output), c.Details)),

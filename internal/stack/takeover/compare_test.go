@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/container"
 
@@ -21,7 +22,7 @@ func early(b *blog)  { b.IsComplete = false }
 func pulled(b *blog) { b.db.Digests = []string{"postgres@" + oldDigest} }
 
 func startedWith(file string, envFiles ...string) change {
-	return func(b *blog) { b.project.Files, b.project.EnvFiles = []string{file}, envFiles }
+	return func(b *blog) { b.db.Details.Files, b.db.Details.EnvFiles = []string{file}, envFiles }
 }
 
 func reads(files ...string) change {
@@ -76,6 +77,9 @@ func TestComparison(t *testing.T) {
 		"a file in a subdirectory": {[]change{startedWith("/srv/blog/prod/compose.yml"), reads("compose.yml"),
 			func(b *blog) { b.project.Dir = "/srv/blog/prod" }}, refusedUnlessForced, "-c prod/compose.yml blog"},
 		"only an env file": {[]change{production, reads("compose.yml")}, refusedUnlessForced, "--take-over --env-file"},
+		"a dry run":        {[]change{production, func(b *blog) { b.DryRun = true }}, refusedUnlessForced, "over --dry-run --env"},
+		"two reasons":      {[]change{unhealthy, writer("1", "postgres", rows)}, refusedUnlessForced, "same image"},
+		"a lost tag":       {[]change{func(b *blog) { b.db.Details.IsImageUntagged = true }}, refusedUnlessForced, "no digest"},
 		"chosen files": {changes: []change{production,
 			func(b *blog) { b.Input = Input{Files: []string{"stack.yml"}, EnvFiles: []string{"new.env"}} }}},
 		"other files long after": {changes: []change{production, reads("compose.yml"), stopped, deployed}},
@@ -90,7 +94,7 @@ func TestComparison(t *testing.T) {
 		"unknown origin":    {[]change{image("postgres", Image{Digest: newDigest})}, refusedUnlessForced, "no digest"},
 
 		"a failing check":  {[]change{unhealthy}, refusedUnlessForced, `7: "login*** *** at 127.0.0.1"`},
-		"more retries":     {[]change{unhealthy, check(container.HealthConfig{Retries: 9})}, refusedUnlessForced, "health"},
+		"more time":        {[]change{unhealthy, check(container.HealthConfig{Timeout: time.Hour})}, refusedUnlessForced, "health"},
 		"a disabled check": {changes: []change{unhealthy, check(container.HealthConfig{Test: []string{"NONE"}})}},
 
 		"a second database":  {[]change{writer("1", "mirror/postgres:16", rows)}, refusedUnlessForced, "volume blog_rows"},
@@ -105,7 +109,7 @@ func TestComparison(t *testing.T) {
 		"an excluded node":   {changes: []change{noFlag, twoNodes, constrained, writer("2", "postgres", rows)}},
 		"an accepted writer": {changes: []change{noFlag, deployed, writer("1", "postgres", rows)}},
 
-		"written files": {[]change{func(b *blog) { b.db.Details.Written = []string{"/data"} }}, said, "written to /data"},
+		"written files": {[]change{func(b *blog) { b.db.Details.Written = []string{"/data"} }}, said, "to /data"},
 		"a slow diff":   {[]change{func(b *blog) { b.db.Details.WrittenError = "late" }}, said, "docker diff blog-db-1"},
 		"an old node":   {[]change{func(b *blog) { b.db.Details = nil }}, said, "older than 0.9"},
 		"a new port":    {[]change{func(b *blog) { b.web.Details.Ports = nil }}, said, "ports 80:0 instead of none"},
@@ -135,11 +139,11 @@ func TestWrittenDirectories(t *testing.T) {
 	var changes []container.FilesystemChange
 	for _, line := range strings.Fields(`C/data A/data/dump.rdb A/notes C/tmp A/tmp/x A/mnt A/mnt/volume C/opt D/opt/old
 		C/app A/app/up A/app/up/1 A/app/up/1/a A/app/up/2 A/app/up/2/b A/app/__pycache__ A/app/__pycache__/a A/app/a.pid
-		C/var C/var/cache A/var/cache/apt C/var/cache/bind A/var/cache/bind/zone C/sbin A/sbin/docker-init`) {
+		C/var C/var/cache A/var/cache/apt C/var/cache/bind A/var/cache/bind/zone C/sbin A/sbin/docker-init C/etc/passwd`) {
 		kind := container.ChangeType(strings.IndexByte("CAD", line[0]))
 		changes = append(changes, container.FilesystemChange{Kind: kind, Path: line[1:]})
 	}
-	want := []string{"/app/up", "/data", "/notes", "/var/cache/bind"}
+	want := []string{"/app/up", "/data", "/notes", "/var/cache/bind", "/etc"}
 	if got := WrittenDirectories(changes, []string{"/mnt/volume"}); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

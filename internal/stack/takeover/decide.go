@@ -20,7 +20,7 @@ import (
 // Facts are the input of [Decide].
 type Facts struct {
 	// Requested is --take-over.
-	Requested, Force bool
+	Requested, Force, DryRun bool
 	// IsComplete is set once the services have their final mounts, and their images have been looked up.
 	IsComplete bool
 	Stack, Dir string
@@ -123,10 +123,7 @@ func (d *decider) refuseWithoutFlag(p api.ComposeProject) {
 
 func (d *decider) takeOver(p api.ComposeProject) {
 	d.Project, d.Steps = &p, api.TakeOverRequest{NodeID: p.NodeID, Project: p.Name}
-	if slices.ContainsFunc(p.Containers, d.isNew) {
-		d.compareInput(p)
-	}
-	if len(d.Refusals) > 0 {
+	if d.compareInput(p); len(d.Refusals) > 0 {
 		return // other files may explain all other differences
 	}
 	for _, n := range p.Networks {
@@ -184,7 +181,7 @@ func (d *decider) refuseUnlessForced(problem, remedy string) {
 	if d.Requested {
 		problem = "cannot take over: " + problem
 	}
-	d.addRefusal(advice.Add(errors.New(problem), "%s\nTo deploy anyway, add --force.", remedy))
+	d.addRefusal(advice.Add(errors.New(problem), "%s\nTo deploy anyway, add --force, first with --dry-run.", remedy))
 }
 
 func (d *decider) addRefusal(err error) {

@@ -23,7 +23,7 @@ type Image struct {
 // compareImage lets no unchanged tag bring another version. A newer database may convert its files, and then there is
 // no way back.
 func (d *decider) compareImage(s Service, replicas []api.ComposeContainer) {
-	if !d.IsComplete || s.Image.IsBuilt || len(replicas) == 0 {
+	if s.Image.IsBuilt || len(replicas) == 0 {
 		return
 	}
 	c := replicas[max(0, slices.IndexFunc(replicas, func(c api.ComposeContainer) bool { return c.Running }))]
@@ -32,7 +32,8 @@ func (d *decider) compareImage(s Service, replicas []api.ComposeContainer) {
 	if !isPinned {
 		digest = s.Image.Digest
 	}
-	isLocal := len(had) == 0 && digest == ""
+	hasLostTag := c.Details != nil && c.Details.IsImageUntagged
+	isLocal := len(had) == 0 && digest == "" && !hasLostTag
 	const unknown = "%s may get another version of %s than it has under Compose, because %s"
 	switch {
 	case slices.Contains(had, digest):
@@ -48,7 +49,7 @@ func (d *decider) compareImage(s Service, replicas []api.ComposeContainer) {
 	case digest == "":
 		d.refuseUnlessForced(fmt.Sprintf(unknown, s.Name, name, "its tag was not resolved in the registry"),
 			"For a private image, add --with-registry-auth. To keep Compose's version, write 'image: "+
-				WithDigest(name, had[0])+"'.")
+				WithDigest(name, had[0])+"'. If no registry has the image, there is no risk.")
 	case c.Running:
 		d.refuse("%s would get another version of %s than it has under Compose; add 'pull_policy: missing' to keep "+
 			"it, or first run 'docker compose up -d --pull always'", s.Name, name)

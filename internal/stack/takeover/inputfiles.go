@@ -1,7 +1,9 @@
 package takeover
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -19,35 +21,50 @@ type Input struct {
 }
 
 // compareInput refuses default files that Compose was told not to read. They often have development settings.
+// Containers may come from several commands, and only the user knows which was right.
 func (d *decider) compareInput(p api.ComposeProject) {
-	root := p.Dir // from another machine, only the names within the project can be compared
-	if hostdata.IsWithin(p.Dir, d.Dir) {
-		root = d.Dir
+	services := make(map[string][]string) // by the flags that match them
+	for _, c := range p.Containers {
+		used := cmp.Or(c.Details, &api.ComposeDetails{Files: p.Files})
+		isLeftOver := !c.Running && isRunning(p)
+		if flags := d.matchingFlags(p.Dir, used); flags != "" && d.isNew(c) && !isLeftOver {
+			services[flags] = append(services[flags], c.Service)
+		}
 	}
-	files, envFiles := relativeTo(root, p.Files), relativeTo(root, p.EnvFiles)
-	matching := d.Input
-	var ours, theirs []string
-	if own := relativeTo(d.Dir, d.Input.Files); d.Input.AreDefault && len(files) > 0 && !slices.Equal(own, files) {
-		ours, theirs = own, files
-		matching.Files, matching.AreDefault = files, false
+	command := "miniswarm stack deploy --take-over"
+	if d.DryRun {
+		command += " --dry-run"
 	}
-	usedEnvFlag := len(envFiles) > 0 && !slices.Equal(envFiles, []string{".env"})
-	if usedEnvFlag && len(d.Input.EnvFiles) == 0 {
-		ours, theirs = append(ours, ".env"), slices.Concat(theirs, envFiles)
-		matching.EnvFiles = envFiles
+	for _, flags := range slices.Sorted(maps.Keys(services)) {
+		slices.Sort(services[flags])
+		d.refuseUnlessForced(
+			fmt.Sprintf("Compose started %s from other files than this command reads by default",
+				strings.Join(slices.Compact(services[flags]), ", ")),
+			fmt.Sprintf("Name those files beside your other flags, now and in later deployments:\n    %s%s %s",
+				command, flags, shellword.Of(d.Stack)))
 	}
-	if len(theirs) == 0 {
-		return
+}
+
+// matchingFlags returns the flags that replace the default files with a container's, or "" if they are the same.
+func (f Facts) matchingFlags(projectDir string, used *api.ComposeDetails) string {
+	root := projectDir // from another machine, only the names within the project can be compared
+	if hostdata.IsWithin(projectDir, f.Dir) {
+		root = f.Dir
 	}
-	flags := repeatFlag("--env-file", matching.EnvFiles)
-	if !matching.AreDefault {
-		flags = repeatFlag("-c", matching.Files) + flags
+	in, files, envFiles := f.Input, relativeTo(root, used.Files), relativeTo(root, used.EnvFiles)
+	hasOtherFiles := in.AreDefault && len(files) > 0 && !slices.Equal(relativeTo(f.Dir, in.Files), files)
+	hasOtherEnv := len(in.EnvFiles) == 0 && len(envFiles) > 0 && !slices.Equal(envFiles, []string{".env"})
+	switch {
+	case hasOtherFiles && hasOtherEnv:
+		return repeatFlag("-c", files) + repeatFlag("--env-file", envFiles)
+	case hasOtherFiles:
+		return repeatFlag("-c", files) + repeatFlag("--env-file", in.EnvFiles)
+	case hasOtherEnv && in.AreDefault:
+		return repeatFlag("--env-file", envFiles)
+	case hasOtherEnv: // with -c, the working directory need not be the project's
+		return repeatFlag("-c", in.Files) + repeatFlag("--env-file", used.EnvFiles)
 	}
-	d.refuseUnlessForced(
-		fmt.Sprintf("%s was started with %s, but this command reads %s",
-			Title(p), strings.Join(theirs, ", "), strings.Join(ours, ", ")),
-		fmt.Sprintf("Name Compose's files, now and in later deployments:\n    miniswarm stack deploy --take-over%s %s",
-			flags, shellword.Of(d.Stack)))
+	return ""
 }
 
 // relativeTo shortens the names of the files in a directory. Compose 1 records them that way.

@@ -48,7 +48,7 @@ func WritesAny(m api.ComposeMount, sources []string) bool {
 // checkOtherWriters looks at the projects that keep running beside the stack. It waits for complete facts, because a
 // bind mount may yet become an upload.
 func (d *decider) checkOtherWriters() {
-	if !d.IsComplete || len(d.Refusals) > 0 {
+	if !d.IsComplete {
 		return
 	}
 	for _, p := range slices.Concat(d.Projects, d.OtherWriters) {

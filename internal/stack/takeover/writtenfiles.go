@@ -17,6 +17,9 @@ import (
 // maxWritten limits the directories in a warning. A package upgrade in a container writes to hundreds.
 const maxWritten = 12
 
+// packageTrees are listed last.
+var packageTrees = strings.Fields("/bin /etc /lib /sbin /usr/bin /usr/include /usr/lib /usr/sbin /usr/share")
+
 // WrittenDirectories returns where a container has written outside its mounts, temporary and cache paths. A new
 // directory stands for all that is in it. A result beyond maxWritten is cut after one more.
 func WrittenDirectories(changes []container.FilesystemChange, mounts []string) []string {
@@ -44,10 +47,18 @@ func WrittenDirectories(changes []container.FilesystemChange, mounts []string) [
 		}
 		written[dir] = true
 	}
-	return slices.Sorted(maps.Keys(written))[:min(len(written), maxWritten+1)]
+	var likelyData, ofPackages []string
+	for _, dir := range slices.Sorted(maps.Keys(written)) {
+		if slices.ContainsFunc(packageTrees, func(tree string) bool { return hostdata.IsWithin(dir, tree) }) {
+			ofPackages = append(ofPackages, dir)
+		} else {
+			likelyData = append(likelyData, dir)
+		}
+	}
+	return append(likelyData, ofPackages...)[:min(len(written), maxWritten+1)]
 }
 
-func (d *decider) warnOfWrittenFiles(s Service, c api.ComposeContainer) {
+func (d *decider) warnOfWrittenFiles(c api.ComposeContainer) {
 	var list []string
 	for i, dir := range c.Details.Written {
 		if i == maxWritten {
@@ -57,11 +68,11 @@ func (d *decider) warnOfWrittenFiles(s Service, c api.ComposeContainer) {
 	}
 	switch {
 	case c.Details.WrittenError != "":
-		d.warn("%s starts without the files that container %s has written outside its mounts, and they cannot be "+
-			"listed (%s). To see them, run 'docker diff %[2]s'", s.Name, c.Name, c.Details.WrittenError)
+		d.warn("files that container %s has written outside its mounts are not copied, and cannot be listed (%s). "+
+			"To see them, run 'docker diff %[1]s'", c.Name, c.Details.WrittenError)
 	case len(list) > 0:
-		d.warn("%s starts without the files that container %s has written to %s. They stay in that container, and "+
-			"'docker diff %[2]s' lists them. To keep a directory, stop the container, run "+
-			"'docker cp -a %[2]s:DIRECTORY .', and mount the copy", s.Name, c.Name, strings.Join(list, ", "))
+		d.warn("container %s has written outside its mounts, to %s. Those files stay in it. To give the stack a "+
+			"directory, stop the container, run 'docker cp -a %[1]s:DIRECTORY .', and mount the copy",
+			c.Name, strings.Join(list, ", "))
 	}
 }
