@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -28,7 +29,13 @@ func serveProbe(runnerOf func(taskID string) *runner) http.HandlerFunc {
 			http.Error(w, "the request is invalid, or the task has no container", http.StatusBadRequest)
 			return
 		}
-		_ = json.NewEncoder(w).Encode(c.Probe(req.Context(), list)) // the leader asks another replica
+		limit, err := time.ParseDuration(req.URL.Query().Get("limit"))
+		if err != nil {
+			limit = outcome.SlowestPage
+		}
+		ctx, cancel := context.WithTimeout(req.Context(), limit)
+		defer cancel()
+		_ = json.NewEncoder(w).Encode(c.Probe(ctx, list)) // the leader asks another replica
 	}
 }
 

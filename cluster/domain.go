@@ -33,7 +33,30 @@ func (d Domain) String() string {
 }
 
 // URL returns the address that clients open.
-func (d Domain) URL() string { return "https://" + d.Name + d.Path }
+func (d Domain) URL() string {
+	if d.IsPort() {
+		return PortScheme + d.Name
+	}
+	return "https://" + d.Name + d.Path
+}
+
+// PortScheme begins the URL of a [PortSite], and of no domain.
+const PortScheme = "http://"
+
+// PortSite returns what stands for a published HTTP port in baselines and domain checks. port is the container's. The
+// name is SERVICE:PORT, which no domain can have.
+func PortSite(service string, port uint16) Domain {
+	return Domain{Name: service + ":" + strconv.Itoa(int(port)), Port: port}
+}
+
+// IsPort reports whether d is a [PortSite].
+func (d Domain) IsPort() bool { return strings.Contains(d.Name, ":") }
+
+// PortService returns the name of the service of a [PortSite].
+func (d Domain) PortService() string {
+	service, _, _ := strings.Cut(d.Name, ":")
+	return service
+}
 
 // SameRoute reports whether two domains get the same requests.
 func (d Domain) SameRoute(other Domain) bool { return d.Name == other.Name && d.Path == other.Path }

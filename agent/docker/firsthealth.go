@@ -16,13 +16,15 @@ import (
 
 // This file handles the wait for a new container's first successful health check. Swarm stops a container as soon as
 // the check has used up its retries. Here the leader may allow a slow start more time (HealthTimeout), during which the
-// check is "overdue". A migration, a service that is meant to exit during a deployment, need not become healthy.
+// check is "overdue", unless the last good start was as slow (HealthGrace). A migration, a service that is meant to
+// exit during a deployment, need not become healthy.
 
 // awaitFirstHealth waits until a container that has not been healthy yet should be inspected again. It stops one that
 // has used up both its retries and the time that the leader allows.
 func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
 	told, _ := c.Readiness.Get()
-	left := told.HealthTimeout - time.Since(healthcheck.StartedAt(have))
+	age := time.Since(healthcheck.StartedAt(have))
+	left := told.HealthTimeout - age
 	var again <-chan time.Time
 	switch {
 	case c.onlyExitCodeCounts():
@@ -38,6 +40,12 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 	case left <= 0:
 		return fmt.Errorf("%w; it did not become healthy within %s%s",
 			c.stopUnhealthy(ctx), told.HealthTimeout, c.inheritedCheck(have))
+	case age < told.HealthGrace && !told.Rollback:
+		grace := min(told.HealthGrace, told.HealthTimeout)
+		c.showHealth(cluster.CauseAwaitsHealth, statuscode.NotHealthyYet.Text(fmt.Sprintf(
+			"%d checks failed%s; based on earlier starts, that is tolerated for its first %s%s",
+			healthcheck.Retries(have), c.checkOutput(), grace, c.inheritedCheck(have))))
+		again = time.After(grace - age)
 	default:
 		why := fmt.Sprintf("%d checks failed%s; it keeps running for up to %s; "+
 			"if it only starts slowly, raise healthcheck.start_period",

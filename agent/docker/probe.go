@@ -42,6 +42,8 @@ func (c *Controller) Probe(ctx context.Context, list []protocol.Expectation) []p
 			wg.Go(func() {
 				if status := p.get(ctx, e, outcome.SlowestPage); !outcome.IsDown(status) {
 					list[i].Response, list[i].Status = protocol.Answers, status
+				} else if e.Target.IsPort() { // no proxy can tell the domain check how it fails
+					list[i].Status = status
 				}
 			})
 		}
@@ -227,6 +229,9 @@ func followsRedirect(e protocol.Expectation, path string) bool {
 // describe says what was requested and what came back.
 func (p probe) describe(e protocol.Expectation, status int) string {
 	d := e.Target
+	if d.IsPort() {
+		d.Name = ""
+	}
 	tried := fmt.Sprintf("GET %s%s on port %d", d.Name, cmp.Or(d.Path, "/"), cmp.Or(d.Port, p.exposed.Only()))
 	switch {
 	case status == outcome.NoResponse:

@@ -61,7 +61,7 @@ func (r *Readiness) Set(next protocol.Readiness) {
 			next.Expected = r.now.Expected
 		}
 		next.Pending, next.Rejected = false, next.Rejected || r.now.Rejected
-		next.Lenient, next.Rollback = r.now.Lenient, r.now.Rollback
+		next.Lenient, next.Rollback, next.HealthGrace = r.now.Lenient, r.now.Rollback, r.now.HealthGrace
 	}
 	if !slices.Equal(r.now.Domains, next.Domains) {
 		r.domainsChanged.Send()
@@ -142,7 +142,7 @@ func (r *Readiness) expected() (list []protocol.Expectation, timeout time.Durati
 	for _, e := range now.Expected {
 		if i := slices.IndexFunc(now.Domains, e.Target.SameRoute); i >= 0 {
 			e.Target.Domain = now.Domains[i]
-		} else if e.Target.Name != "" {
+		} else if e.Target.Name != "" && !e.Target.IsPort() {
 			continue
 		}
 		list = append(list, e)
@@ -170,8 +170,9 @@ func (c *Controller) mustMeetBaseline() bool {
 
 // passedCause returns the cause of a container that has done what was expected.
 func passedCause(expected []protocol.Expectation) cluster.Cause {
+	isOfDomain := func(e protocol.Expectation) bool { return e.Response == protocol.Answers && !e.Target.IsPort() }
 	switch {
-	case slices.ContainsFunc(expected, func(e protocol.Expectation) bool { return e.Response == protocol.Answers }):
+	case slices.ContainsFunc(expected, isOfDomain):
 		return cluster.CauseChecked
 	case len(expected) > 0:
 		return cluster.CauseListening

@@ -111,6 +111,8 @@ type DomainResponse struct {
 	ReadyTimeout time.Duration `json:"Patience"`
 	// Restricted is set if Status is what a visitor gets who has passed basic auth or an IP allowlist.
 	Restricted bool `json:"Guarded,omitempty"`
+	// IsPort is set for a published HTTP port. Status and Expected are then 200 for any status below 500.
+	IsPort bool `json:",omitempty"`
 	// ExpectsTLS is set if the domain's port has responded to a TLS handshake.
 	ExpectsTLS bool `json:",omitempty"`
 }

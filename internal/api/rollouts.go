@@ -59,6 +59,9 @@ func (a DomainResponse) String() string {
 
 // Comparison says what visitors get, and what they got with the last good release.
 func (a DomainResponse) Comparison() string {
+	if a.IsPort {
+		return a.String() + ", but worked before"
+	}
 	return a.String() + ", but returned " + statusText(a.Expected) + " before"
 }
 

@@ -81,16 +81,31 @@ func (s *Server) releaseOutcome(c Manager, w http.ResponseWriter, r *http.Reques
 	for i, d := range domains {
 		j := slices.IndexFunc(result.Failing, func(a api.DomainResponse) bool { return a.URL == d.URL() })
 		// Only for a domain that is new or did not respond, because a plain server may let a handshake time out.
-		if result.State == cluster.ReleaseSucceeded && j >= 0 && before[i].Expected == 0 {
+		if result.State == cluster.ReleaseSucceeded && j >= 0 && before[i].Expected == 0 && !d.IsPort() {
 			result.Failing[j].ExpectsTLS = siteprobe.ExpectsTLS(ctx, c.Dial, snap, d)
 		}
 	}
 	// The rows are remembered as notes. A table alone must not raise the feature level, which ends downgrades.
 	storesNotes := snap.FeatureLevel() >= cluster.FeatureNotes.Level
 	if result.State == cluster.ReleaseSucceeded && storesNotes {
-		result.Table = servicetable.Of(snap, r.PathValue("id"))
+		result.Table = servicetable.Of(snap, r.PathValue("id"), respondingPorts(r.Context(), c, snap, domains)...)
 	}
 	return reply(w, http.StatusOK, result)
+}
+
+// respondingPorts returns the published ports among the sites that speak HTTP. The baseline of a new service does not
+// tell that yet.
+func respondingPorts(ctx context.Context, c Manager, snap *cluster.Snapshot, sites []cluster.Domain) []cluster.Domain {
+	var responding []cluster.Domain
+	ports := slices.DeleteFunc(slices.Clone(sites), func(d cluster.Domain) bool { return !d.IsPort() })
+	probe := domain.Probe{Domains: ports, Limit: siteprobe.QuickLimit}
+	statuses, _ := siteprobe.Send(ctx, c.Dial, snap, probe) // only domains cause errors
+	for i, status := range statuses {
+		if outcome.HasResponded(status) {
+			responding = append(responding, ports[i])
+		}
+	}
+	return responding
 }
 
 // statusesBefore probes the requested stack's domains, and returns their HTTP statuses for [releases.Stack.Before].

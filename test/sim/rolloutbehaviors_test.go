@@ -22,6 +22,8 @@ type behavior struct {
 	subject string
 	// startup is how long a good replica takes to replace another. The start period of the health check covers it.
 	startup time.Duration
+	// noStartPeriod leaves that start period out.
+	noStartPeriod bool
 	// monitor is update_config.monitor; 0: the default.
 	monitor time.Duration
 	// status is what visitors should get from either version, besides 200.
@@ -130,6 +132,7 @@ func warmingUp(status int, d time.Duration) stackVersion {
 }
 
 func hasDomain(c rolloutCase) bool { return c.exposure == byDomain }
+func isProbed(c rolloutCase) bool  { return hasDomain(c) || c.exposure == byHTTPPort }
 func isExposed(c rolloutCase) bool { return c.exposure != unexposed }
 func hasCheck(c rolloutCase) bool  { return c.check != noCheck }
 func isUpdate(c rolloutCase) bool  { return c.history != firstRelease }
@@ -156,6 +159,8 @@ func goodBehaviors() []*behavior {
 	return []*behavior{
 		{name: "plain", old: plain, new: site(program{})},
 		{name: "slow-start", old: plain, new: site(program{startup: 70 * s}), startup: 70 * s},
+		{name: "always-outlasts-retries", old: site(program{startup: 40 * s}), new: site(program{startup: 55 * s}),
+			startup: 55 * s, noStartPeriod: true, only: hasCheck},
 		{name: "slow-stop", old: slowToStop(), new: slowToStop(), startup: 80 * s, only: isUpdate},
 		{name: "warms-up-with-503", old: plain, new: warmingUp(503, 70*s), startup: 70 * s, warmsUp: true},
 		{name: "warms-up-with-404", old: plain, new: warmingUp(404, 20*s), startup: 20 * s, warmsUp: true},

@@ -16,6 +16,7 @@ const (
 	oneReplica, twoReplicas        = "1-replica", "2-replicas"
 	noCheck, fileCheck, imageCheck = "no-check", "file-check", "image-check"
 	unexposed, byPort, byDomain    = "unexposed", "port", "domain"
+	byHTTPPort                     = "http-port"
 
 	stackDeploy, detachedDeploy, serviceUpdate = "deploy", "detach", "service-update"
 	// updateThenScale changes a service that has 0 replicas, and starts it with a second command.
@@ -31,7 +32,7 @@ var dimensions = [...][]string{
 	{startFirst, stopFirst},
 	{oneReplica, twoReplicas},
 	{noCheck, fileCheck, imageCheck},
-	{unexposed, byPort, byDomain},
+	{unexposed, byPort, byHTTPPort, byDomain},
 	{stackDeploy, detachedDeploy, serviceUpdate, updateThenScale, stackRollback, serviceRollback},
 	{firstRelease, afterGood, afterFailed, afterZero},
 	{pauseUpdate, rollBack},

@@ -1,6 +1,9 @@
 package sim
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // blindSpots lists the cases in which a good and a broken release look alike. An entry must follow from what the
 // cluster can know or may do. That the present rules get a case wrong is no reason.
@@ -9,8 +12,12 @@ var blindSpots = []struct {
 	covers func(rolloutCase) bool
 }{
 	{
-		"only a domain gets HTTP probes, because a plain port may speak any protocol",
-		func(c rolloutCase) bool { return c.showsOnlyInResponses() && !hasDomain(c) },
+		"only domains and HTTP ports get requests, because a plain port may speak any protocol",
+		func(c rolloutCase) bool { return c.showsOnlyInResponses() && !isProbed(c) },
+	},
+	{
+		"the probe of a port lacks the visitors' host name, so a good version may reject it",
+		func(c rolloutCase) bool { return strings.HasPrefix(c.name, "returns-404") && !hasDomain(c) },
 	},
 	{
 		"a first release has no baseline: an API returns 404, and a site that awaits its setup returns 5xx",
@@ -50,7 +57,7 @@ var blindSpots = []struct {
 	},
 	{
 		"maintenance mode looks like a broken release unless the last good version runs and responds alike",
-		func(c rolloutCase) bool { return c.maintenance && hasDomain(c) && isUpdate(c) && !c.oldVersionRuns() },
+		func(c rolloutCase) bool { return c.maintenance && isProbed(c) && isUpdate(c) && !c.oldVersionRuns() },
 	},
 }
 
@@ -83,11 +90,12 @@ func (c rolloutCase) oldVersionRuns() bool {
 
 // protectsVisitors reports whether the cluster has the means to serve every visitor during the command.
 func (c rolloutCase) protectsVisitors() bool {
+	probeSeesWarmUp := hasDomain(c) || isProbed(c) && c.name != "warms-up-with-404"
 	checkSeesWarmUp := hasCheck(c) && c.new["web"].health != nil
 	switch {
 	case !c.oldVersionRuns(), c.looksReady:
 		return false
-	case c.warmsUp && !hasDomain(c) && !checkSeesWarmUp: // a plain port gets no HTTP probe
+	case c.warmsUp && !probeSeesWarmUp && !checkSeesWarmUp: // a plain port gets no HTTP probe
 		return false
 	case c.isRollback() && !c.isGood(): // no check blocks a rollback
 		return false

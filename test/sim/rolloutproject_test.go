@@ -22,8 +22,11 @@ const (
 func inStack(service string) string { return compose.ServiceName(stackName, service) }
 
 func (c rolloutCase) healthcheck() *container.HealthConfig {
-	return &container.HealthConfig{Test: []string{"CMD", "check"}, Interval: 5 * time.Second, Timeout: 2 * time.Second,
-		StartPeriod: c.startup}
+	h := &container.HealthConfig{Test: []string{"CMD", "check"}, Interval: 5 * time.Second, Timeout: 2 * time.Second}
+	if !c.noStartPeriod {
+		h.StartPeriod = c.startup
+	}
+	return h
 }
 
 // composeFile returns the file that a user would write for a version of the stack.
@@ -62,7 +65,9 @@ func (c rolloutCase) composeFile(v stackVersion) string {
 
 func (c rolloutCase) publishedPorts(s stackService) (ports []string) {
 	for i, port := range s.declared {
-		if c.exposure == byPort || hasDomain(c) && i > 0 {
+		if c.exposure == byHTTPPort && i == 0 {
+			ports = append(ports, fmt.Sprintf("{published: %d, target: %d, app_protocol: http}", publishedPort, port))
+		} else if c.exposure == byPort || isProbed(c) && i > 0 {
 			ports = append(ports, fmt.Sprintf(`"%d:%d"`, publishedPort+i, port))
 		}
 	}

@@ -1,5 +1,5 @@
 // Package domaincheck implements domain checks: it decides whether a change has broken a domain of its stack. It does
-// no I/O.
+// no I/O. A published HTTP port counts as a domain here ([readiness.Sites]).
 //
 // The status that a domain must match comes from its service's baseline, the record of how the last good version
 // responded. Before a change, the leader probes again, and [Expect] excuses (does not blame the change for) the domains
@@ -42,7 +42,7 @@ func (c Check) sites(yield func(*cluster.Service, cluster.Domain) bool) {
 		if outcome.IsStopped(&svc.Spec) || settings.ReadyTimeoutOf(svc.Spec.Labels) == 0 {
 			continue
 		}
-		for _, d := range domain.Of(&svc.Spec) {
+		for _, d := range readiness.Sites(&svc.Spec) {
 			if !yield(svc, d) {
 				return
 			}
@@ -61,7 +61,8 @@ func (c Check) Domains() (domains []cluster.Domain, responses []api.DomainRespon
 func describe(svc *cluster.Service, d cluster.Domain, expected int) api.DomainResponse {
 	return api.DomainResponse{
 		URL: d.URL(), Service: svc.Spec.Name, Expected: outcome.AsHTTP(max(0, expected)),
-		ReadyTimeout: settings.ReadyTimeoutOf(svc.Spec.Labels), Restricted: cluster.HasGuardedDomain(svc.Spec.Labels),
+		ReadyTimeout: settings.ReadyTimeoutOf(svc.Spec.Labels), IsPort: d.IsPort(),
+		Restricted: cluster.HasGuardedDomain(svc.Spec.Labels) && !d.IsPort(),
 	}
 }
 
@@ -91,7 +92,7 @@ func Expect(c Check, before map[string]int, resumes bool) map[string]int {
 		if settings.ReadyTimeoutOf(svc.Spec.Labels) > 0 {
 			continue
 		}
-		for _, d := range domain.Of(&svc.Spec) {
+		for _, d := range readiness.Sites(&svc.Spec) {
 			if readiness.LastGoodStatus(c.Snapshot, svc, d) != 0 { // the baseline has yet to follow the accepted version
 				expected[d.URL()] = outcome.NoResponse
 			}
@@ -132,8 +133,11 @@ func (c Check) expectedOf(svc *cluster.Service, d cluster.Domain) (status int, k
 	if status, known = c.Expected[d.URL()]; known {
 		return status, true
 	}
-	if slices.ContainsFunc(slices.Collect(maps.Values(c.Expected)), outcome.IsDown) {
-		return 0, false
+	for url, other := range c.Expected {
+		mayNotBeHTTP := NamesPort(url) && !outcome.HasResponded(other)
+		if outcome.IsDown(other) && !mayNotBeHTTP {
+			return 0, false
+		}
 	}
 	status = readiness.LastGoodStatus(c.Snapshot, svc, d)
 	return status, status != 0
@@ -146,6 +150,9 @@ func (c Check) Evaluate(probes Probes) api.ReleaseOutcome {
 	var broken []api.OpenDomain
 	for svc, d := range c.sites {
 		expected, known := c.expectedOf(svc, d)
+		if d.IsPort() && !outcome.HasResponded(expected) { // it is new, unused, or speaks another protocol
+			continue
+		}
 		a := describe(svc, d, expected)
 		probed := outcome.Site{Baseline: expected, New: !known, Timeout: a.ReadyTimeout, Probes: probes[a.URL]}
 		site := outcome.EvaluateSite(probed)
@@ -184,6 +191,9 @@ func (c Check) Evaluate(probes Probes) api.ReleaseOutcome {
 	}
 	return total
 }
+
+// NamesPort reports whether a URL, or the reason of a failure, which begins with one, is that of a published port.
+func NamesPort(text string) bool { return strings.HasPrefix(text, cluster.PortScheme) }
 
 // WithStatus returns the description of a domain with the status of a probe.
 func WithStatus(a api.DomainResponse, status int) api.DomainResponse {

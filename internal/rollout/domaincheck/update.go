@@ -159,7 +159,11 @@ func Fail(snap *cluster.Snapshot, svc *cluster.Service, reason string, now time.
 	if RunsOnce(snap, svc, now) { // a rollback would run the earlier migration again
 		act = orchestrator.PauseUpdate
 	}
-	failed := act(snap, svc, statuscode.BrokeDomain.Text(reason))
+	why := statuscode.BrokeDomain.Text(reason)
+	if NamesPort(reason) {
+		why = statuscode.BrokePort.Text(reason)
+	}
+	failed := act(snap, svc, why)
 	details := statuscode.UpdateOf(failed)
 	details.BrokeDomain = true
 	statuscode.SetUpdate(snap, failed, *failed.UpdateStatus, details)

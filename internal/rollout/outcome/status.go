@@ -7,6 +7,9 @@ package outcome
 const (
 	// GRPC is the response of a server that speaks only gRPC.
 	GRPC = 1
+	// NoServerError stands for every status below 500 at a published port. The probe does not know the host name that
+	// visitors use, so a 4xx status proves nothing.
+	NoServerError = 2
 	// NoResponse means that the request was sent, and timed out.
 	NoResponse = 0
 	// NotProbed means that no node could send the request.
@@ -57,6 +60,9 @@ func IsBroken(status int) bool {
 // IsDown reports whether a response is missing or blames the server.
 func IsDown(status int) bool { return status <= NoResponse || status >= statusInternalServerError }
 
+// HasResponded reports whether the application has sent a response, even an error.
+func HasResponded(status int) bool { return status > NoResponse }
+
 // MayBeStarting reports whether a program, or a proxy in front of it, has this status during a slow start.
 func MayBeStarting(status int) bool {
 	return status == NoConnection || status >= statusBadGateway && status <= statusGatewayTimeout
@@ -67,6 +73,8 @@ func Describe(status int) string {
 	switch status {
 	case GRPC:
 		return "a gRPC response"
+	case NoServerError:
+		return "no server error"
 	case NoResponse, NotProbed:
 		return "no response"
 	case NoConnection:
@@ -82,7 +90,7 @@ func Describe(status int) string {
 // AsHTTP returns a status as versions before 0.7 expect it.
 func AsHTTP(status int) int {
 	switch status {
-	case GRPC:
+	case GRPC, NoServerError:
 		return statusOK
 	case NoConnection, Blocked:
 		return statusServiceUnavailable

@@ -38,8 +38,19 @@ type Route func(path string) []Dial
 
 // Get returns the status of a domain's page, or one of package outcome's values if the application sent none.
 func Get(ctx context.Context, d cluster.Domain, route Route) int {
+	if !d.IsPort() {
+		return browse(ctx, &url.URL{Scheme: "https", Host: d.Name, Path: cmp.Or(d.Path, "/")}, route)
+	}
+	host := strings.TrimSuffix(fmt.Sprint("localhost:", d.Port), ":80")
+	if status := browse(ctx, &url.URL{Scheme: "http", Host: host, Path: "/"}, route); outcome.IsDown(status) {
+		return status
+	}
+	return outcome.NoServerError
+}
+
+// browse returns the status of a page after its redirects. An HTTPS page is requested as through the proxy.
+func browse(ctx context.Context, page *url.URL, route Route) int {
 	jar, _ := cookiejar.New(nil) // it never fails
-	page := &url.URL{Scheme: "https", Host: d.Name, Path: cmp.Or(d.Path, "/")}
 	status := outcome.NoConnection
 	for range 1 + maxRedirects {
 		replicas := route(page.Path)
@@ -50,13 +61,20 @@ func Get(ctx context.Context, d cluster.Domain, route Route) int {
 		status, location = getPage(ctx, page, jar, replicas)
 		next, err := page.Parse(location)
 		isRedirect := status/100 == 3 && location != "" && err == nil
-		if !isRedirect || !strings.EqualFold(strings.TrimSuffix(next.Host, ":443"), d.Name) {
+		if !isRedirect || !isSameSite(page, next) {
 			return status
 		}
+		next.Scheme, next.Host = page.Scheme, page.Host // the proxy redirects plain HTTP
 		page = next
-		page.Scheme, page.Host = "https", d.Name // the proxy redirects plain HTTP
 	}
 	return outcome.RedirectLoop
+}
+
+func isSameSite(page, next *url.URL) bool {
+	if page.Scheme == "http" {
+		return next.Scheme == "http" && strings.EqualFold(strings.TrimSuffix(next.Host, ":80"), page.Host)
+	}
+	return strings.EqualFold(strings.TrimSuffix(next.Host, ":443"), page.Host)
 }
 
 // getPage tries the replicas until one responds.
@@ -75,7 +93,7 @@ func getPage(ctx context.Context, page *url.URL, jar http.CookieJar, replicas []
 		case errors.Is(err, errDial):
 		case ctx.Err() != nil:
 			return outcome.NoResponse, ""
-		case servesGRPC(ctx, page.Host, dial):
+		case page.Scheme == "https" && servesGRPC(ctx, page.Host, dial):
 			return outcome.GRPC, ""
 		}
 	}
@@ -86,7 +104,8 @@ func getPage(ctx context.Context, page *url.URL, jar http.CookieJar, replicas []
 // health service is optional and may need credentials, so every gRPC status but UNAVAILABLE counts.
 func servesGRPC(ctx context.Context, host string, dial Dial) bool {
 	const emptyMessage, unavailable = "\x00\x00\x00\x00\x00", "14"
-	call := newRequest(ctx, http.MethodPost, url.URL{Host: host, Path: "/grpc.health.v1.Health/Check"})
+	health := url.URL{Scheme: "https", Host: host, Path: "/grpc.health.v1.Health/Check"}
+	call := newRequest(ctx, http.MethodPost, health)
 	call.ProtoMajor, call.Body = 2, io.NopCloser(strings.NewReader(emptyMessage))
 	call.Header.Set("Content-Type", "application/grpc")
 	call.Header.Set("Te", "trailers")
@@ -112,15 +131,15 @@ func Handshake(ctx context.Context, d cluster.Domain, replicas []Dial) int {
 	return outcome.NoConnection
 }
 
-// newRequest returns a request as the proxy forwards it.
+// newRequest returns a request as it reaches a replica: through the proxy if the URL has HTTPS.
 func newRequest(ctx context.Context, method string, to url.URL) *http.Request {
-	to.Scheme = "http"
-	req := &http.Request{Method: method, URL: &to, Header: http.Header{
-		"User-Agent":        {userAgent},
-		"X-Forwarded-Proto": {"https"},
-		"X-Forwarded-Host":  {to.Host},
-		"X-Forwarded-For":   {"127.0.0.1"},
-	}}
+	req := &http.Request{Method: method, URL: &to, Header: http.Header{"User-Agent": {userAgent}}}
+	if to.Scheme == "https" {
+		req.URL.Scheme = "http"
+		req.Header.Set("X-Forwarded-Proto", "https")
+		req.Header.Set("X-Forwarded-Host", to.Host)
+		req.Header.Set("X-Forwarded-For", "127.0.0.1")
+	}
 	return req.WithContext(ctx)
 }
 

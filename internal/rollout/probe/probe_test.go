@@ -25,3 +25,23 @@ func TestHandshakeIgnoresTheErrorPage(t *testing.T) {
 		}
 	}
 }
+
+func TestPortIsRequestedWithoutProxy(t *testing.T) {
+	for location, want := range map[string]int{
+		"/broken": 500, "http://localhost/broken": 500, "/missing": outcome.NoServerError,
+		"https://localhost/broken": outcome.NoServerError, "http://shop.test/broken": outcome.NoServerError,
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Host != "localhost" || r.Header.Get("X-Forwarded-Proto") != "" {
+				t.Errorf("got host %s and header %v", r.Host, r.Header)
+			}
+			w.Header().Set("Location", location)
+			w.WriteHeader(map[string]int{"/": 302, "/broken": 500, "/missing": 404}[r.URL.Path])
+		}))
+		t.Cleanup(server.Close)
+		dial := func(context.Context) (net.Conn, error) { return net.Dial("tcp", server.Listener.Addr().String()) }
+		if got := Get(t.Context(), cluster.PortSite("web", 80), func(string) []Dial { return []Dial{dial} }); got != want {
+			t.Errorf("redirect to %s: got %d, want %d", location, got, want)
+		}
+	}
+}

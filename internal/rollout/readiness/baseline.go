@@ -16,7 +16,8 @@ import (
 // A baseline records the open ports and HTTP statuses of a service's last good version. This file derives from it what
 // a new replica must do to be ready. A target is a port or domain to probe.
 
-// LabelExpose is a service label with the TCP ports of Compose's expose key, separated by commas.
+// LabelExpose is a service label with the TCP ports of Compose's expose key, separated by commas. It also has an
+// [HTTPWord] for each published HTTP port.
 const LabelExpose = "io.miniswarm.expose"
 
 // Baseline is the content of a [cluster.Baseline].
@@ -50,6 +51,7 @@ func (b Baseline) Expected(
 			})
 		}
 	}
+	expected = append(expected, b.expectedOfPorts(t, labels)...)
 	if outcome.HasHealthCheck(&t.Spec) { // it says better than a list of ports what other services need
 		return expected
 	}
@@ -80,7 +82,9 @@ func responseOf(p cluster.BaselinePort) protocol.Response {
 	return protocol.Closed
 }
 
-func sameKind(a, b protocol.Target) bool { return a.UDP == b.UDP && (a.Name == "") == (b.Name == "") }
+func sameKind(a, b protocol.Target) bool {
+	return a.UDP == b.UDP && (a.Name == "") == (b.Name == "") && a.IsPort() == b.IsPort()
+}
 
 // servedTargets returns the published ports of a task, and the domains.
 func servedTargets(t *cluster.Task, domains []cluster.Domain) []protocol.Target {

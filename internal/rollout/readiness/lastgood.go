@@ -48,7 +48,11 @@ func LastGoodStatus(snap *cluster.Snapshot, svc *cluster.Service, d cluster.Doma
 func (b Baseline) Status(d cluster.Domain, served []cluster.Domain) (status int) {
 	for _, p := range b {
 		switch old := targetOf(p).Domain; {
-		case p.Status == 0 || d.Name == "":
+		case p.Status == 0 || d.Name == "" || d.IsPort() != old.IsPort():
+		case d.IsPort():
+			if d.Port == old.Port { // the service may have been renamed
+				return p.Status
+			}
 		case d.SameRoute(old):
 			return p.Status
 		case d.Path == old.Path && !slices.ContainsFunc(served, old.SameRoute):

@@ -58,7 +58,7 @@ func Observe(snap *cluster.Snapshot, svc *cluster.Service, next *cluster.Task, a
 	}
 	exposed, told := commonExposed(snap, svc, replicas, ask) // first, because a site that hangs uses up the time
 	for _, t := range replicas {
-		own := servedTargets(t, observedDomains(svc, t))
+		own := servedTargets(t, slices.Concat(observedPorts(snap, svc, t), observedDomains(svc, t)))
 		targets := own
 		if next != nil {
 			targets = distinct(slices.Concat(own, servedTargets(next, domain.Of(&svc.Spec))))

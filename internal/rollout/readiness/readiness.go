@@ -59,6 +59,9 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baselin
 	}
 	urgentRollback := r.Rollback && !mayWait(snap, svc)
 	r.Lenient = !isOfUpdate(snap, svc, t) || urgentRollback
+	if !r.Lenient && r.HealthTimeout > 0 {
+		r.HealthGrace = healthGrace(snap, svc, t, r.HealthTimeout)
+	}
 	if hasBaseline(t) {
 		r.Expected = b.Expected(snap, t, labels)
 		r.Pending = !r.Lenient && cluster.Before(t.Status.State, swarm.TaskStateReady)

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -26,8 +27,30 @@ const (
 	nodeTimeout = 3 * time.Second
 )
 
-// Send has a node's proxy request each domain once. After an error, all statuses are [outcome.NotProbed].
+// Send requests each domain and HTTP port once. An error is about the domains, which are then [outcome.NotProbed].
 func Send(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, probe domain.Probe) ([]int, error) {
+	statuses := make([]int, len(probe.Domains))
+	var ports sync.WaitGroup
+	var domainIndexes []int
+	forProxy := probe
+	forProxy.Domains = nil
+	for i, d := range probe.Domains {
+		if d.IsPort() {
+			ports.Go(func() { statuses[i] = askReplica(ctx, dial, snap, d, probe.Limit) })
+		} else {
+			forProxy.Domains, domainIndexes = append(forProxy.Domains, d), append(domainIndexes, i)
+		}
+	}
+	ofDomains, err := askProxy(ctx, dial, snap, forProxy)
+	for i, status := range ofDomains {
+		statuses[domainIndexes[i]] = status
+	}
+	ports.Wait()
+	return statuses, err
+}
+
+// askProxy has a node's proxy request each domain once. After an error, all statuses are [outcome.NotProbed].
+func askProxy(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, probe domain.Probe) ([]int, error) {
 	if len(probe.Domains) == 0 {
 		return nil, nil
 	}
@@ -70,6 +93,10 @@ func Before(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, dom
 		var open []cluster.Domain
 		for i, d := range domains {
 			last := before[d.URL()]
+			if statuses[i] == outcome.NotProbed { // a port's node has not responded
+				open = append(open, d)
+				continue
+			}
 			if statuses[i] != last {
 				open = append(open, d)
 			}

@@ -69,7 +69,7 @@ func UpdateIn(u *swarm.UpdateStatus) (d cluster.UpdateDetails) {
 			d.ErrorRate = rate
 		}
 	}
-	d.FailedTask, d.BrokeDomain = TaskFailed.Object(u.Message), BrokeDomain.In(u.Message)
+	d.FailedTask, d.BrokeDomain = TaskFailed.Object(u.Message), BrokeDomain.In(u.Message) || BrokePort.In(u.Message)
 	_, message, completed := Completed.Cut(u.Message)
 	if !completed {
 		message, _, _ = UpdateWaits.Cut(u.Message)

@@ -98,6 +98,7 @@ var (
 	Completed   = code("%s completed", `^(?:update|rollback) completed`)
 	RolledBack  = code("update rolled back", `^update rolled back`)
 	BrokeDomain = code("because it has broken a domain: %s", `because it has broken a domain: `)
+	BrokePort   = code("because it has broken a published port: %s", `because it has broken a published port: `)
 	TaskFailed  = code("due to failure or early termination of task %s", `failure or early termination of task (\w+)`)
 )
 

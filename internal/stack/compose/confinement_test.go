@@ -16,7 +16,7 @@ func TestNoIgnoredKeyConfines(t *testing.T) {
 	for _, keys := range map[string]string{
 		"grants more than the default": "uts oom_kill_disable device_cgroup_rules use_api_socket " +
 			"volumes[].bind.selinux external_links",
-		"names or describes": "domainname annotations ports[].name ports[].app_protocol " +
+		"names or describes": "domainname annotations ports[].name " +
 			"volumes[].volume.labels networks.*.interface_name networks.*.use_service_name_alias",
 		"chooses addresses or routes": "mac_address networks.*.mac_address networks.*.ipv4_address " +
 			"networks.*.ipv6_address networks.*.link_local_ips networks.*.gw_priority networks.*.priority " +

@@ -180,7 +180,8 @@ var Keys = []Key{
 	newKey("services.*.umask", Refused, "set the umask in the container's command"),
 
 	newKey("services.*.ports.[].name", Ignored, describesPort),
-	newKey("services.*.ports.[].app_protocol", Ignored, describesPort),
+	newKey("services.*.ports.[].app_protocol", Added, "`http` turns the port's "+
+		"[HTTP check](rollbacks.md#published-http-ports) on, and any other value turns it off"),
 	newKey("services.*.volumes.[].bind.selinux", Ignored, notForServices),
 	newKey("services.*.volumes.[].volume.labels", Ignored, "set the labels under the top-level volumes"),
 	newKey("services.*.networks.*.ipv4_address", Ignored, automaticAddresses),

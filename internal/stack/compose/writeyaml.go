@@ -71,6 +71,9 @@ func (c *service) completeOutput(n *yaml.Node) {
 		if addr := c.Ports[i].HostIP; addr != "" {
 			*getOrAdd(item, "host_ip") = *textNode(addr)
 		}
+		if protocol := c.Ports[i].AppProtocol; protocol != "" {
+			*getOrAdd(item, "app_protocol") = *textNode(protocol)
+		}
 	}
 	for i, item := range get(n, "volumes").Content {
 		if recursive := orZero(c.Volumes[i].Bind).Recursive; recursive != "" {

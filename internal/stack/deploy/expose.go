@@ -11,9 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
-// withExposedPorts stores the ports of a service's Compose key "expose" in a label, for the readiness probes of new
-// replicas. The label is set only if all managers know it: an older leader would refuse a deploy key's
-// changes of the service.
+// withExposedPorts stores the ports of a service's Compose key "expose" and its published HTTP ports in a label, for
+// the readiness probes of new replicas. The label is set only if all managers know it: an older leader would refuse a
+// deploy key's changes of the service.
 func (f *facts) withExposedPorts(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	if !f.leader.Baselines {
 		return spec
@@ -21,6 +21,9 @@ func (f *facts) withExposedPorts(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	var ports []string
 	for _, port := range compose.ExposedPorts(f.stack, f.key(spec.Name)) {
 		ports = append(ports, strconv.Itoa(port))
+	}
+	for _, port := range compose.HTTPPorts(f.stack, f.key(spec.Name)) {
+		ports = append(ports, readiness.HTTPWord(port))
 	}
 	if len(ports) > 0 {
 		spec.Labels = maps.Clone(spec.Labels) // has the label of the stack

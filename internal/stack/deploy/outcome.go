@@ -148,7 +148,7 @@ func (r *release) checkUnchanged(ctx context.Context) error {
 	// Older leaders cannot probe. domainStatus then says nothing either.
 	responses, _ := daemonclient.Read[[]api.DomainResponse](ctx, r.env.Client(), api.ProbeStack, nil, r.stack)
 	for _, a := range responses {
-		if outcome.Worse(a.Expected, a.Status) {
+		if a.Status != outcome.NotProbed && outcome.Worse(a.Expected, a.Status) {
 			return advice.Add(errors.New(a.Comparison()),
 				"Deploy a fix, or choose another release from 'miniswarm stack history %s'.", r.stack)
 		}
@@ -161,6 +161,7 @@ func (r *release) domainStatus(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*reportTimeout)
 	defer cancel()
 	responses, err := daemonclient.Read[[]api.DomainResponse](ctx, r.env.Client(), api.ProbeStack, nil, r.stack)
+	responses = slices.DeleteFunc(responses, func(a api.DomainResponse) bool { return a.IsPort })
 	if err != nil || len(responses) == 0 {
 		return ""
 	}

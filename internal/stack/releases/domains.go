@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 )
 
 // This file applies domain checks to a release: it fails if a domain responds with a worse HTTP status than expected.
@@ -21,13 +22,17 @@ import (
 // brokenDomain begins the stored reason of a release, also from a command of 0.5. It serves as a code and must stay.
 const brokenDomain = "the release has broken a domain: "
 
+// brokenPort takes its place for a published HTTP port.
+const brokenPort = "the release has broken a published port: "
+
 // failureActionWindow is how long after a release's failure a broken domain still causes a failure action. Later, the
 // cause is probably another one.
 const failureActionWindow = time.Hour
 
 // BrokeDomain reports whether a release has failed because of a domain, although its services were ready.
 func BrokeDomain(r *cluster.Release) bool {
-	return r.State == cluster.ReleaseFailed && strings.HasPrefix(r.Reason, brokenDomain)
+	hasCode := strings.HasPrefix(r.Reason, brokenDomain) || strings.HasPrefix(r.Reason, brokenPort)
+	return r.State == cluster.ReleaseFailed && hasCode
 }
 
 func (s *Stack) domainCheck(expected map[string]int) domaincheck.Check {
@@ -160,7 +165,11 @@ func (s *Stack) sitesOutcome(r *cluster.Release) api.ReleaseOutcome {
 		}
 	}
 	if result.State == cluster.ReleaseFailed {
-		result.Reason = brokenDomain + result.Reason
+		code := brokenDomain
+		if result.Broken[0].IsPort {
+			code = brokenPort
+		}
+		result.Reason = code + result.Reason
 	}
 	return result
 }
@@ -199,11 +208,12 @@ func (s *Stack) passFailureOn(r *cluster.Release) {
 		was := specNamed(good.Services, cmp.Or(oldNames[svc.Spec.Name], svc.Spec.Name))
 		isChanged := was != nil && domaincheck.Changes(*was, svc.Spec) && !slices.Contains(r.Once, svc.Spec.Name)
 		// The open check of an update that the release has undone would roll back to that update.
-		if !isChanged && !cluster.HasDomain(svc.Spec.Labels) && svc.DomainCheck == nil {
+		if !isChanged && len(readiness.Sites(&svc.Spec)) == 0 && svc.DomainCheck == nil {
 			continue
 		}
 		if isChanged && acts && !domaincheck.RunsOnce(s.snap, svc, s.now) {
-			svc = domaincheck.Fail(s.snap, svc, strings.TrimPrefix(r.Reason, brokenDomain), s.now)
+			reason := strings.TrimPrefix(strings.TrimPrefix(r.Reason, brokenDomain), brokenPort)
+			svc = domaincheck.Fail(s.snap, svc, reason, s.now)
 		}
 		s.changes = append(s.changes, cluster.UpdateOf(domaincheck.WatchForRecovery(svc, r.Expected)))
 	}

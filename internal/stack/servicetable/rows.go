@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -36,11 +37,13 @@ const (
 	imageNote = "a dry run cannot see an image's own VOLUMEs, HEALTHCHECK and ports. Nodes may differ."
 )
 
-// Of returns the rows of a stack's services, by name.
-func Of(snap *cluster.Snapshot, stack string) []api.ServiceRow { return rows(snap, snap, stack) }
+// Of returns the rows of a stack's services, by name. responding has published ports that have just spoken HTTP.
+func Of(snap *cluster.Snapshot, stack string, responding ...cluster.Domain) []api.ServiceRow {
+	return rows(snap, snap, stack, responding...)
+}
 
 // rows takes the tasks that actual lacks for simulated ones.
-func rows(snap, actual *cluster.Snapshot, stack string) (table []api.ServiceRow) {
+func rows(snap, actual *cluster.Snapshot, stack string, responding ...cluster.Domain) (table []api.ServiceRow) {
 	var services []*cluster.Service
 	for svc := range snap.Services() {
 		if svc.Spec.Labels[stacklabel.Key] == stack && svc.Spec.TaskTemplate.ContainerSpec != nil {
@@ -56,6 +59,9 @@ func rows(snap, actual *cluster.Snapshot, stack string) (table []api.ServiceRow)
 		s.nodes = slices.Compact(slices.Sorted(slices.Values(s.nodes)))
 		isActual := func(t *cluster.Task) bool { return actual.Task(t.ID) != nil }
 		s.isSimulated = snap != actual && !slices.ContainsFunc(s.tasks, isActual)
+		s.hasHTTPPort = slices.ContainsFunc(readiness.HTTPPorts(&svc.Spec), func(d cluster.Domain) bool {
+			return slices.Contains(responding, d) || readiness.LastGoodStatus(actual, svc, d) != 0
+		})
 		table = append(table, s.row())
 	}
 	return table
@@ -70,6 +76,8 @@ type service struct {
 	nodes []string
 	// isSimulated is set in a dry run if no container of this version has run, so that its image is unknown.
 	isSimulated bool
+	// hasHTTPPort is set if a published port is known to respond to probes.
+	hasHTTPPort bool
 }
 
 // currentTasks returns the tasks that run, or else those that have completed. A scheduled job's runs are not a part of
@@ -126,8 +134,10 @@ func (s service) checkedBy() string {
 	passed := func(cause cluster.Cause) bool {
 		return slices.ContainsFunc(s.tasks, func(t *cluster.Task) bool { return statuscode.CauseOf(t) == cause })
 	}
-	isProbed := cluster.HasDomain(s.Spec.Labels) && settings.ReadyTimeoutOf(s.Spec.Labels) > 0
+	hasDomain := cluster.HasDomain(s.Spec.Labels)
+	isProbed := (hasDomain || s.hasHTTPPort) && settings.ReadyTimeoutOf(s.Spec.Labels) > 0
 	hasHealthCheck := outcome.HasHealthCheck(&s.Spec.TaskTemplate)
+	passedImageCheck := !hasDomain && passed(cluster.CauseChecked) // a domain's response has the same cause
 	// Only updates wait for unpublished ports. Counting those would change the cell of an unchanged file.
 	awaitsPorts := outcome.HasPortOrDomain(&s.Spec)
 	willExit := s.isSimulated && outcome.IsMigration(s.snap, s.Service)
@@ -136,7 +146,7 @@ func (s service) checkedBy() string {
 		return "-"
 	case willExit, s.tasks[0].Status.State == swarm.TaskStateComplete:
 		return "exit code"
-	case isProbed && hasHealthCheck:
+	case isProbed && (hasHealthCheck || passedImageCheck):
 		return "health check, HTTP status"
 	case isProbed:
 		return "HTTP status"

@@ -38,6 +38,7 @@ var (
 	backend      = flag.String("backend", "", "pass on the status of this address")
 	login        = flag.Bool("login", false, "redirect to a login page")
 	cookie       = flag.Bool("cookie", false, "redirect to the same page until the client returns a cookie")
+	record       = flag.Bool("record", false, "speak no HTTP, but log the first bytes of each connection")
 	loop         = flag.Bool("loop", false, "always redirect to the same page")
 )
 
@@ -91,9 +92,28 @@ func listen() {
 		s.status.Store(code)
 	})
 	for port := range strings.SplitSeq(*ports, ",") {
-		if port != "" {
+		if *record {
+			go recordAt(port)
+		} else if port != "" {
 			go func() { log.Fatal(http.ListenAndServe(net.JoinHostPort(*bind, port), nil)) }()
 		}
+	}
+}
+
+func recordAt(port string) {
+	listener, err := net.Listen("tcp", ":"+port)
+	if err != nil {
+		log.Fatal(err)
+	}
+	for {
+		conn, err := listener.Accept()
+		if err != nil {
+			log.Fatal(err)
+		}
+		first := make([]byte, 16)
+		n, _ := conn.Read(first) // a connection without data counts too
+		log.Printf("port %s got %q", port, first[:n])
+		conn.Close()
 	}
 }
 
