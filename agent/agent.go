@@ -280,6 +280,7 @@ func New(cfg Config) (*Agent, error) {
 		cleanup:  cleanup,
 	})
 	a.openReplicaStore()
+	a.worker.compose = a.newComposeHost()
 	a.logRetainer.worker = a.worker
 	a.networks.ProtectNeeded(a.worker.needsNetwork)
 	planeConfig := dataplane.Config{

@@ -9,13 +9,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 	"github.com/miniswarm/miniswarm/internal/image/hiddenfiles"
-	"github.com/miniswarm/miniswarm/internal/stack/composehost"
 	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
 	"github.com/miniswarm/miniswarm/internal/stream/portforward"
 	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
@@ -123,8 +121,8 @@ func (a *Agent) streamHandler() http.Handler {
 	if a.copies != nil {
 		mux.Handle("POST "+volumecopy.Path, a.copies)
 	}
-	if a.worker.replicas != nil {
-		composehost.Host{Engine: docker.CopyEngine{Adapter: a.cfg.VolumeCopies}, Replicas: a.worker.replicas}.AddRoutes(mux)
+	if a.worker.compose != nil {
+		a.worker.compose.AddRoutes(mux)
 	}
 	mux.HandleFunc("GET /image", a.serveImageQuery)
 	mux.Handle("POST "+hiddenfiles.Path, hiddenfiles.Handler(a.cfg.VolumeList))

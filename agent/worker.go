@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/stack/composehost"
 	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
 	"github.com/miniswarm/miniswarm/internal/volume/volumehost"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -52,6 +53,7 @@ type worker struct {
 	routes *dataplane.Syncer
 	// replicas has the anonymous volumes and writable files of stacks. It may be nil.
 	replicas *replicastore.Store
+	compose  *composehost.Host // may be nil
 	// drainLimit is the DrainLimit of the last leader's welcome.
 	drainLimit atomic.Int64
 	// assignmentsApplied is closed when the first complete list has been applied.
@@ -209,6 +211,7 @@ func (w *worker) runLocked(saved taskdb.Task) {
 				ctl.Readiness.Set(*saved.Readiness)
 			}
 			w.useReplicaVolumes(r, ctl, t)
+			w.tellComposeHost(ctl, t)
 			r.ctl = ctl
 		}
 		r.stopFirst = cluster.Terminal(st.State)

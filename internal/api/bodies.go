@@ -23,6 +23,7 @@ type CheckRequest struct {
 	Rename map[string]string `json:",omitempty"`
 	// Placement asks for the placement groups of the Services, which are checked with them.
 	Placement *StackPlacement `json:",omitempty"`
+	Freed     FreedBridges    `json:",omitzero"`
 }
 
 // CheckResponse has the problems of all objects of a [CheckRequest].

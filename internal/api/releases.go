@@ -77,6 +77,7 @@ type BeginRequest struct {
 	// Once names the services whose exit others wait for. A rollback does not run them again.
 	Once      []string             `json:",omitempty"`
 	DependsOn []cluster.Dependency `json:",omitempty"`
+	Freed     FreedBridges         `json:",omitzero"`
 }
 
 // ReleaseReport says how far a deployment has come. The response has the number 0 if the history does not keep the

@@ -47,6 +47,8 @@ type ComposeProject struct {
 	// Containers are ordered by their replica numbers.
 	Containers []ComposeContainer
 	Networks   []ComposeNetwork
+	// RestoredBy is the stack whose removal has restored the project, until one of the containers starts.
+	RestoredBy string `json:",omitempty"`
 }
 
 // ComposeContainer is a container of a project. Service is its key in the Compose file.
@@ -104,6 +106,11 @@ type TakeOverRequest struct {
 	// Stop has the ids of containers. Each group stops before the next one.
 	Stop  [][]string
 	Loans []VolumeLoan
+	// Stack is set by the leader. Without it, the node cannot record the way back.
+	Stack string `json:",omitempty"`
+	// KeptNetworks are external to the stack, and Subnets are those that its other networks configure.
+	KeptNetworks []string `json:",omitempty"`
+	Subnets      []string `json:",omitempty"`
 }
 
 // TakeOverPull is an image that nodes get before anything stops.

@@ -143,6 +143,9 @@ func (c *objectCheck) apply(r *http.Request, req *api.CheckRequest) (valid []swa
 	if err := sim.Apply(&dryrun.Request{Remove: req.Remove}); err != nil {
 		return nil, err
 	}
+	if err := sim.Free(req.Freed); err != nil {
+		return nil, err
+	}
 	refused := make(map[string]bool) // by the name of the network
 	for _, n := range req.Networks {
 		_, seen := refused[n.Name]

@@ -112,11 +112,15 @@ func checkTakeOver(snap *cluster.Snapshot, r *http.Request) error {
 // visibleToKey returns what a deploy key needs to detect a conflict. Of a project with another name than its stack,
 // that is only who uses the key's own volumes.
 func visibleToKey(p api.ComposeProject, stack string, owns func(volume string) bool) (visible api.ComposeProject) {
-	isOwn := p.Name == stack && !p.IsOtherWriter // which would confirm a path in the query
+	if p.RestoredBy == stack {
+		visible.RestoredBy = stack
+	}
+	hasOwnName := p.Name == stack && !p.IsOtherWriter // which would confirm a path in the query
+	isOwn := hasOwnName || p.RestoredBy == stack
 	if isOwn {
 		visible.Name = p.Name
 		for _, n := range p.Networks {
-			visible.Networks = append(visible.Networks, api.ComposeNetwork{Name: n.Name})
+			visible.Networks = append(visible.Networks, api.ComposeNetwork{ID: n.ID, Name: n.Name})
 		}
 	}
 	for _, c := range p.Containers {
@@ -166,7 +170,7 @@ func takeOver(c Manager, w http.ResponseWriter, r *http.Request, req api.TakeOve
 	if snap, err = c.Read(ctx); err != nil { // the pulls may have taken minutes
 		return err
 	}
-	req.Pulls = nil
+	req.Pulls, req.Stack = nil, stack
 	// A service that was removed since an earlier takeover may still have the newest data.
 	earlier := returnRequest(snap, stack, req.NodeID)
 	if _, err = nodecall.Ask[any](ctx, c.Dial, req.NodeID, http.MethodPost, takeover.PathReturn, earlier); err == nil {
@@ -175,6 +179,7 @@ func takeOver(c Manager, w http.ResponseWriter, r *http.Request, req api.TakeOve
 	if err != nil {
 		return nodeFailure(snap, req.NodeID, err)
 	}
+	awaitFreeSubnets(ctx, c, req)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }

@@ -73,7 +73,7 @@ func TestTakeOverAndGoBack(t *testing.T) {
 	expectParts(t, p.shell("miniswarm stack deploy --take-over --dry-run"), "Would take over")
 	p.write("b")
 
-	expectParts(t, p.shell("miniswarm stack deploy --take-over"), "stack rm --wait blog", "compose up -d --force-recreate")
+	expectParts(t, p.shell("miniswarm stack deploy --take-over"), "stack rm --wait blog", "compose start")
 	expectParts(t, p.shell("docker inspect -f '{{.State.Status}} {{.HostConfig.RestartPolicy.Name}}' blog-db-1"),
 		"exited no")
 	p.write("c")
@@ -83,7 +83,10 @@ func TestTakeOverAndGoBack(t *testing.T) {
 	p.shell("sed -i 's/role: db/&, release: two/' compose.yml; miniswarm stack deploy")
 	p.write("d")
 
-	expectNone(t, p.shell("miniswarm stack rm --wait blog; compose up -d --force-recreate"), "starts without")
+	out = p.shell("miniswarm stack rm --wait blog; compose start")
+	expectParts(t, out, "run 'docker compose start' in /etc/blog on vm1")
+	expectNone(t, out, "starts without", "Warning")
+	p.expectDB("running always")
 	p.write("e")
 }
 
@@ -155,6 +158,6 @@ func takeOverApplication(t *testing.T, name string) {
 	measure("stack deploy --take-over", func() { miniswarm("stack deploy --take-over") })
 	measure("going back", func() {
 		miniswarm("stack rm --wait " + name)
-		recreate()
+		w.compose(t, "start")
 	})
 }

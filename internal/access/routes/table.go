@@ -92,6 +92,8 @@ var Table = map[api.Route]Class{
 	api.RollBackStack:            Deploy,
 	api.FindCompose:              Deploy,
 	api.ReturnVolumes:            Deploy,
+	api.RestoreCompose:           Deploy,
+	api.RetakeCompose:            Deploy,
 	api.TakeOver:                 Refused,
 	api.MissingBlobs:             Deploy,
 	api.UploadBlob:               Deploy,

@@ -157,6 +157,11 @@ func In(w *simulate.World) *Simulation {
 
 // Apply makes the requested changes, with the checks of the Engine API.
 func (s *Simulation) Apply(req *Request) error {
+	if req.Release != nil {
+		if err := s.Free(req.Release.Freed); err != nil {
+			return err
+		}
+	}
 	for _, n := range req.Networks {
 		if err := s.createNetwork(specs.Network(n)); err != nil {
 			return err

@@ -118,6 +118,13 @@ func FindCompose(ctx context.Context, cl client.APIClient, stack string, q api.C
 	return call[api.ComposeResponse](ctx, cl, api.FindCompose.Method(), api.FindCompose.URL(nil, stack), q, "")
 }
 
+// RestoreCompose restores the Docker Compose projects that a removed stack had taken over.
+func RestoreCompose(ctx context.Context, cl client.APIClient, stack string, req api.RestoreComposeRequest) (
+	[]api.RestoredProject, error,
+) {
+	return call[[]api.RestoredProject](ctx, cl, api.RestoreCompose.Method(), api.RestoreCompose.URL(nil, stack), req, "")
+}
+
 // LacksRoute reports whether an error may come from a daemon that is too old for the request. Such a daemon denies the
 // request to a deploy key.
 func LacksRoute(err error) bool {

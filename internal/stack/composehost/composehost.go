@@ -1,4 +1,4 @@
-// Package composehost is a node's side of a takeover: it finds and stops the containers of a Docker Compose project.
+// Package composehost is a node's side of a takeover: it finds, stops and restores a Docker Compose project.
 // Package takeover makes the decisions.
 package composehost
 
@@ -22,6 +22,9 @@ const maxRequest = 4 << 20
 type Host struct {
 	Engine   docker.CopyEngine
 	Replicas *replicastore.Store
+	Records  *Records
+	// ReportRoutes tells the leader at once which subnets the machine uses.
+	ReportRoutes func(context.Context) error
 }
 
 // AddRoutes adds the node's routes.
@@ -31,6 +34,10 @@ func (h Host) AddRoutes(mux *http.ServeMux) {
 		return nil, h.stop(ctx, req)
 	}))
 	mux.Handle("POST "+takeover.PathReturn, serve(h.goBack))
+	mux.Handle("POST "+takeover.PathRestore, serve(h.restoreAll))
+	mux.Handle("POST "+takeover.PathRetake, serve(func(ctx context.Context, req api.TakeOverRequest) (any, error) {
+		return nil, h.retake(ctx, req)
+	}))
 }
 
 func serve[Request, Response any](f func(context.Context, Request) (Response, error)) http.HandlerFunc {

@@ -68,6 +68,7 @@ func (h Host) find(ctx context.Context, q api.ComposeQuery) (found []api.Compose
 			continue
 		}
 		p := newProject(name, members[name])
+		p.RestoredBy = h.restoredBy(ctx, name)
 		for _, c := range members[name] {
 			described, err := h.describe(ctx, c)
 			if err == nil && q.TakeOver && q.Details && !described.OneOff {

@@ -9,16 +9,21 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 )
 
 // stop performs the steps of a takeover. Each may be repeated.
 func (h Host) stop(ctx context.Context, req api.TakeOverRequest) error {
+	defer h.Records.lock(req.Stack)()
 	found, err := h.find(ctx, api.ComposeQuery{Names: []string{req.Project}})
 	if err != nil {
 		return err
 	}
 	if len(found) == 0 || !isAsPlanned(found[0], req) {
 		return errors.New("the project has changed since the deployment began, so nothing was stopped")
+	}
+	if err := h.record(ctx, found[0], req); err != nil {
+		return fmt.Errorf("nothing was stopped, because the way back cannot be recorded: %w", err)
 	}
 	for _, l := range req.Loans {
 		if err := h.Replicas.Lend(ctx, l); err != nil {
@@ -31,19 +36,28 @@ func (h Host) stop(ctx context.Context, req api.TakeOverRequest) error {
 		}
 	}
 	for _, group := range req.Stop {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		var g errgroup.Group
 		for _, id := range group {
-			g.Go(func() error { return h.Engine.Stop(ctx, id, nil) })
+			// The engine finishes a canceled stop, which the way back must not overtake.
+			g.Go(func() error { return h.Engine.Stop(context.WithoutCancel(ctx), id, nil) })
 		}
 		if err := g.Wait(); err != nil {
 			return fmt.Errorf("stop containers: %w", err)
 		}
 	}
-	for _, n := range found[0].Networks {
+	return h.removeNetworks(ctx, takeover.ReplacedNetworks(found[0], req.KeptNetworks))
+}
+
+func (h Host) removeNetworks(ctx context.Context, networks []api.ComposeNetwork) error {
+	for _, n := range networks {
 		if err := h.Engine.RemoveNetwork(ctx, n.ID); err != nil {
 			return fmt.Errorf("remove network %s: %w", n.Name, err)
 		}
 	}
+	_ = h.ReportRoutes(ctx) // the periodic report follows
 	return nil
 }
 
@@ -62,7 +76,7 @@ func isAsPlanned(p api.ComposeProject, req api.TakeOverRequest) bool {
 	planned := slices.Concat(req.Stop...)
 	slices.Sort(ids)
 	slices.Sort(planned)
-	hasGuests := slices.ContainsFunc(p.Networks, func(n api.ComposeNetwork) bool { return len(n.Guests) > 0 })
+	hasGuests := takeover.HasGuests(takeover.ReplacedNetworks(p, req.KeptNetworks))
 	lendsOther := slices.ContainsFunc(req.Loans, func(l api.VolumeLoan) bool { return !isAnonymous[l.Volume] })
 	return slices.Equal(ids, planned) && !hasGuests && !lendsOther
 }

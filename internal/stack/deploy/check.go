@@ -86,6 +86,7 @@ func (f *facts) checkRequests() (requests []api.CheckRequest, problems []api.Pro
 		return message == ""
 	}
 	all := api.CheckRequest{Networks: f.specs.Networks, Rename: f.oldNames, Placement: &f.placement}
+	all.Freed = f.freedBridges()
 	for _, step := range f.steps(f.waves) {
 		if step.releasesPorts { // the old bind sources no longer matter
 			c := *step.spec.TaskTemplate.ContainerSpec

@@ -54,6 +54,8 @@ type release struct {
 	notes       noteLog
 	// takesOver is set once a node was asked to stop Compose's containers.
 	takesOver bool
+	// goBack, if set, replaces the rollback: it undoes a takeover.
+	goBack func(context.Context) error
 }
 
 // record runs deploy as a release of the stack.
@@ -127,6 +129,7 @@ func (r *release) run(
 
 // beginRequest returns the names of the services, and what a rollback has to know of depends_on.
 func beginRequest(d *deployment) (req api.BeginRequest) {
+	req.Freed = d.freedBridges()
 	for _, spec := range d.specs.Services {
 		req.Services = append(req.Services, spec.Name)
 	}
@@ -246,6 +249,9 @@ func (r *release) undo(ctx context.Context, failure error, quiet bool) error {
 	case err != nil:
 		return r.withNextStep(ctx, fmt.Errorf("the deployment failed, and was not rolled back: %w", err),
 			"Once 'miniswarm stack ps "+r.stack+"' shows no running migration, deploy again or run "+command+".")
+	}
+	if r.goBack != nil && !r.isOvertaken(ctx) {
+		return timeout.Explained{Err: r.goBack(ctx)} // without the time limit, which would leave the site down
 	}
 	b := rollback{env: r.env, stack: r.stack, request: api.RollbackRequest{Undo: r.id}, quiet: quiet}
 	err = r.limit.Run(ctx, b.run)

@@ -80,6 +80,7 @@ func (f *facts) takeoverFacts() takeover.Facts {
 	for _, n := range f.specs.Networks {
 		t.Networks = append(t.Networks, n.Name)
 	}
+	t.Subnets, t.ExternalNetworks = f.configuredSubnets(), f.externalNetworkNames()
 	return t
 }
 
@@ -92,7 +93,7 @@ func (p *planner) planTakeover() {
 // isLeftToTakeover reports whether the takeover removes a network of the manager's engine, or has a better refusal.
 func (p *planner) isLeftToTakeover(networkID string) bool {
 	t, isIt := p.plan.takeover, func(n api.ComposeNetwork) bool { return n.ID == networkID }
-	return len(t.Refusals) > 0 || t.Project != nil && slices.ContainsFunc(t.Project.Networks, isIt)
+	return len(t.Refusals) > 0 || slices.ContainsFunc(t.Removed, isIt)
 }
 
 func (f *facts) imageFacts(spec swarm.ServiceSpec) takeover.Image {
@@ -133,7 +134,7 @@ func (p *planner) planTakeoverHostnames(steps []deployStep) {
 func (d *deployment) takeOver(ctx context.Context, p plan) error {
 	project, req := p.takeover.Project, p.takeover.Steps
 	if project == nil {
-		return nil
+		return d.retake(ctx, p.takeover)
 	}
 	for i, pull := range req.Pulls {
 		req.Pulls[i].Auth = d.login(pull.Image)
@@ -144,7 +145,7 @@ func (d *deployment) takeOver(ctx context.Context, p plan) error {
 		return nil
 	}
 	fmt.Fprintf(d.env.Err(), "Taking over %s\n%s\n", takeover.Title(*project), takeover.WayBack(d.name, *project))
-	d.release.takesOver = true
+	d.release.takesOver, d.release.goBack = true, d.wayBack(p)
 	if _, err := daemonclient.Do(ctx, d.env.Client(), http.MethodPost, api.TakeOver.URL(nil, d.name), req); err != nil {
 		return fmt.Errorf("cannot take over: %w", err)
 	}

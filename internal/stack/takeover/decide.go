@@ -1,12 +1,9 @@
 package takeover
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
-	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -30,6 +27,8 @@ type Facts struct {
 	Waves    [][]string
 	// Networks are those that the stack creates.
 	Networks []string
+	// Subnets are those that the Networks configure. ExternalNetworks are used, but not created.
+	Subnets, ExternalNetworks []string
 	api.ComposeResponse
 	// Nodes is the response to [Facts.Question]. See [Facts.NeedsNodes].
 	Nodes []api.NodeSources
@@ -52,6 +51,9 @@ type Plan struct {
 	Steps   api.TakeOverRequest
 	// Images has those that keep Compose's version, by the names of their services.
 	Images map[string]string
+	// Retakes is set if the Steps only undo the way back. Removed has the networks that they remove.
+	Retakes bool
+	Removed []api.ComposeNetwork
 }
 
 // decider is one call of [Decide].
@@ -63,6 +65,8 @@ type decider struct {
 // Decide says whether the stack may be deployed, and what must be done to the project first.
 func Decide(f Facts) Plan {
 	d := &decider{Facts: f, Plan: Plan{Images: make(map[string]string)}}
+	f.Projects = d.planRetake()
+	d.Projects = f.Projects
 	same := slices.DeleteFunc(slices.Clone(f.Projects), func(p api.ComposeProject) bool { return !f.isSameProject(p) })
 	inTheWay := slices.DeleteFunc(slices.Clone(same), func(p api.ComposeProject) bool { return len(f.conflicts(p)) == 0 })
 	if len(inTheWay) > 0 {
@@ -126,12 +130,7 @@ func (d *decider) takeOver(p api.ComposeProject) {
 	if d.compareInput(p); len(d.Refusals) > 0 {
 		return // other files may explain all other differences
 	}
-	for _, n := range p.Networks {
-		if len(n.Guests) > 0 {
-			d.refuse("network %s is also used by %s; run 'docker network disconnect %[1]s CONTAINER' on %[3]s first",
-				n.Name, strings.Join(n.Guests, ", "), p.Node)
-		}
-	}
+	d.planNetworks(p)
 	d.Steps.Stop = make([][]string, len(d.Waves)+1)
 	replicas := make(map[string][]api.ComposeContainer)
 	for _, c := range p.Containers {
@@ -203,26 +202,4 @@ func (d *decider) say(line string) {
 // Title names a project and its node. A deploy key may not know the name.
 func Title(p api.ComposeProject) string {
 	return strings.TrimSpace("Docker Compose project "+p.Name) + " on " + p.Node
-}
-
-var defaultFile = regexp.MustCompile(`^(docker-)?compose(\.override)?\.ya?ml$`)
-
-// WayBack returns the commands that undo a takeover.
-func WayBack(stack string, p api.ComposeProject) string {
-	var flags, files string
-	if p.Name != path.Base(p.Dir) {
-		flags = " -p " + p.Name
-	}
-	areDefault := true
-	for _, file := range p.Files {
-		file = strings.TrimPrefix(file, p.Dir+"/")
-		files += fmt.Sprintf(" -f %q", file)
-		areDefault = areDefault && defaultFile.MatchString(file)
-	}
-	if !areDefault {
-		flags += files
-	}
-	return fmt.Sprintf("To go back, run 'miniswarm stack rm --wait %s', then 'docker compose%s up -d --force-recreate' "+
-		"in %s on %s, with the flags that you usually give Compose. If volumes have moved, move them back first.",
-		stack, flags, cmp.Or(p.Dir, "the project's directory"), p.Node)
 }

@@ -195,7 +195,7 @@ func TestSteps(t *testing.T) {
 
 func TestTheWayBackRepeatsComposeFlags(t *testing.T) {
 	got := WayBack("blog", api.ComposeProject{Name: "blog", Dir: "/app", Files: []string{"/app/prod.yml"}})
-	if !strings.Contains(got, `docker compose -p blog -f "prod.yml" up`) {
+	if !strings.Contains(got, `docker compose -p blog -f prod.yml start`) {
 		t.Error(got)
 	}
 }

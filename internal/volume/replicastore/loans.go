@@ -178,6 +178,11 @@ func (v *replicaVolume) giveBack(ctx context.Context, lender string, all []conta
 		return nil
 	}
 	return v.store.cfg.Exclusively(ctx, v.name, func() error {
+		// Since 29.4, a restarted engine forgets a volume without a directory. Registering it later would give the
+		// returned directory to root.
+		if _, err := v.store.cfg.Engine.CreateVolume(ctx, lender, nil); err != nil {
+			return err
+		}
 		if err := v.move(ctx, data, dir); err != nil {
 			return err
 		}

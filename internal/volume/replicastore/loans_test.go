@@ -2,6 +2,7 @@ package replicastore
 
 import (
 	"errors"
+	"os"
 	"testing"
 
 	"github.com/docker/docker/api/types/container"
@@ -93,4 +94,23 @@ func TestAnOutdatedCopyIsNotReturned(t *testing.T) {
 		}
 		n.expect(n.dirOf("compose"), "")
 	}
+}
+
+func TestReturnedDataKeepsItsPermissionsAfterAReboot(t *testing.T) {
+	n := newLender(t)
+	n.must(os.Chmod(n.dirOf("compose"), 0o770))
+	n.start("a", "")
+	n.end("a")
+	n.restartEngine()
+	n.restart()
+	n.must(n.endLoans())
+	if n.forgotten["compose"] {
+		t.Error("the old container cannot start, because the engine does not know its volume")
+	}
+	_, _ = n.CreateVolume(t.Context(), "compose", nil) // as for a recreated container
+	info, err := os.Stat(n.dirOf("compose"))
+	if n.must(err); info.Mode().Perm() != 0o770 {
+		t.Errorf("the directory has mode %v", info.Mode())
+	}
+	n.expect(n.dirOf("compose"), "rows=1")
 }

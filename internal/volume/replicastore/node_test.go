@@ -40,6 +40,7 @@ type node struct {
 	tasks       []Task
 	seeds       map[string]string // files by id
 	containers  map[string]container.InspectResponse
+	forgotten   map[string]bool // see restartEngine
 }
 
 func newNode(t *testing.T, target string) *node {
@@ -89,7 +90,22 @@ func (n *node) ImageVolumes(context.Context, string) ([]string, error) {
 
 func (n *node) List(context.Context, string, string) ([]container.Summary, error) { return nil, nil }
 
+// restartEngine forgets the volumes without a directory, as Docker Engine does since 29.4.
+func (n *node) restartEngine() {
+	homes, err := os.ReadDir(filepath.Join(n.dir, "volumes"))
+	n.must(err)
+	n.forgotten = make(map[string]bool)
+	for _, home := range homes {
+		n.forgotten[home.Name()] = !exists(n.dirOf(home.Name()))
+	}
+}
+
 func (n *node) CreateVolume(_ context.Context, name string, _ map[string]string) (volume.Volume, error) {
+	if n.forgotten[name] { // the engine resets the owner and the mode; a test without root can change only the mode
+		delete(n.forgotten, name)
+		n.must(os.MkdirAll(n.dirOf(name), 0o755))
+		n.must(os.Chmod(n.dirOf(name), 0o755))
+	}
 	return volume.Volume{Name: name, Mountpoint: n.dirOf(name)}, os.MkdirAll(n.dirOf(name), 0o755)
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/image"
+	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/client"
 )
 
@@ -20,10 +21,30 @@ func (e CopyEngine) ContainersWith(ctx context.Context, label string) ([]contain
 
 // DisableRestart turns off a container's restart policy.
 func (e CopyEngine) DisableRestart(ctx context.Context, id string) error {
+	return e.SetRestartPolicy(ctx, id, container.RestartPolicy{Name: container.RestartPolicyDisabled})
+}
+
+// SetRestartPolicy changes a container's restart policy.
+func (e CopyEngine) SetRestartPolicy(ctx context.Context, id string, policy container.RestartPolicy) error {
 	return e.do(ctx, func(cli *client.Client) error {
-		never := container.RestartPolicy{Name: container.RestartPolicyDisabled}
-		_, err := cli.ContainerUpdate(ctx, id, container.UpdateConfig{RestartPolicy: never})
+		_, err := cli.ContainerUpdate(ctx, id, container.UpdateConfig{RestartPolicy: policy})
 		return err
+	})
+}
+
+// Reconnect attaches a stopped container to a network that has replaced one of the same name.
+func (e CopyEngine) Reconnect(ctx context.Context, name, id string, endpoint network.EndpointSettings) error {
+	if err := e.Disconnect(ctx, name, id); err != nil {
+		return err
+	}
+	return e.do(ctx, func(cli *client.Client) error { return cli.NetworkConnect(ctx, name, id, &endpoint) })
+}
+
+// ImageLayers returns the digests of an image's layers.
+func (e CopyEngine) ImageLayers(ctx context.Context, id string) ([]string, error) {
+	return call(ctx, e.Adapter, func(cli *client.Client) ([]string, error) {
+		image, err := cli.ImageInspect(ctx, id)
+		return image.RootFS.Layers, err
 	})
 }
 

@@ -104,6 +104,8 @@ type recordingClient struct {
 	networkErrs []error
 	// returnedVolumes are the replica volumes whose data is back with Docker Compose.
 	returnedVolumes []string
+	// wayBack has the lines about the Compose projects that removed stacks had taken over.
+	wayBack []string
 	// nodeSpecs are the specs of the nodes that a command has read, by id. See NodeUpdate.
 	nodeSpecs map[string]json.RawMessage
 	// inspected has an inspectedService for each service that a command has read, by id.

@@ -7,10 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/cli/cli/compose/convert"
 	"github.com/docker/cli/cli/streams"
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
@@ -22,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
 	"github.com/miniswarm/miniswarm/internal/rollout/converge"
+	"github.com/miniswarm/miniswarm/internal/stack/deploy"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 )
@@ -153,30 +151,14 @@ func waitForServices(ctx context.Context, cl *recordingClient, ids []string) err
 }
 
 // waitForStacks waits until the tasks of removed stacks have ended and their networks are gone. Docker Compose then
-// gets back the anonymous volumes that were taken over from it.
+// gets back what was taken over from it.
 func waitForStacks(ctx context.Context, cl *recordingClient, names []string) error {
 	for _, name := range names {
-		label := convert.LabelNamespace + "=" + name
-		err := converge.Poll(ctx, func() (bool, error) {
-			if ended, err := allEnded(ctx, cl, "label", label); !ended || err != nil {
-				return false, err
-			}
-			filter := filters.NewArgs(filters.Arg("label", label))
-			networks, err := cl.NetworkList(ctx, network.ListOptions{Filters: filter})
-			if err != nil {
-				return false, fmt.Errorf("cannot tell whether the networks of stack %s are gone yet: %w",
-					name, advice.FailedRead(err))
-			}
-			return len(networks) == 0, nil
-		})
+		returned, lines, err := deploy.FinishRemoval(ctx, cl, name)
+		cl.returnedVolumes, cl.wayBack = append(cl.returnedVolumes, returned...), append(cl.wayBack, lines...)
 		if err != nil {
 			return err
 		}
-		returned, err := daemonclient.Read[[]string](ctx, cl, api.ReturnVolumes, nil, name)
-		if err != nil && !daemonclient.LacksRoute(err) {
-			return fmt.Errorf("cannot finish the removal of stack %s: %w", name, err)
-		}
-		cl.returnedVolumes = append(cl.returnedVolumes, returned...)
 	}
 	return nil
 }
@@ -195,6 +177,9 @@ func reportKeptVolumes(rc *recordingCLI, cmd *cobra.Command) {
 		if returned := rc.recorder().returnedVolumes; len(returned) > 0 {
 			fmt.Fprintf(rc.Err(), "Anonymous volumes were returned to Docker Compose: %s.\n", firstFew(returned))
 			before = slices.DeleteFunc(before, func(e volumelist.Entry) bool { return slices.Contains(returned, e.Name) })
+		}
+		for _, line := range rc.recorder().wayBack {
+			fmt.Fprintln(rc.Err(), line)
 		}
 		if len(before) == 0 {
 			return err

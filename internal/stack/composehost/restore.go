@@ -1,0 +1,164 @@
+package composehost
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/stack/takeover"
+)
+
+// healthTimeout limits the wait for a dependency. The next container then starts anyway, as it would at a boot.
+const healthTimeout, healthPoll = time.Minute, 200 * time.Millisecond
+
+// restoreAll lets "docker compose start" run the containers that a removed stack had replaced.
+func (h Host) restoreAll(ctx context.Context, req takeover.RestoreRequest) (results []api.RestoredProject, _ error) {
+	defer h.Records.lock(req.Stack)()
+	for _, r := range h.Records.of(req.Stack) {
+		found, err := h.find(ctx, api.ComposeQuery{Names: []string{r.Project}})
+		if err != nil {
+			return nil, err
+		}
+		var p api.RestoredProject
+		if len(found) > 0 {
+			p.ComposeProject = found[0]
+		}
+		p.Containers = slices.DeleteFunc(p.Containers, func(c api.ComposeContainer) bool { return r.Containers[c.ID] == nil })
+		if len(p.Containers) == 0 || h.hasGoneBack(ctx, r) {
+			_ = os.Remove(h.Records.file(r.Project)) // one that is left has no effect
+			continue
+		}
+		if err := h.restore(ctx, r, &p, req); err != nil {
+			p.Problem = err.Error()
+		}
+		results = append(results, p)
+	}
+	return results, nil
+}
+
+// restore performs the steps of the way back. Each may be repeated.
+func (h Host) restore(ctx context.Context, r record, p *api.RestoredProject, req takeover.RestoreRequest) error {
+	if err := cmp.Or(takeover.CheckRestore(p.ComposeProject, req.ReturnRequest), h.checkEnded(ctx, r.Stack)); err != nil {
+		return err
+	}
+	for _, c := range p.Containers {
+		have, err := h.Engine.Inspect(ctx, c.ID)
+		if err != nil {
+			return fmt.Errorf("inspect container %s: %w", c.Name, err)
+		}
+		r.Containers[c.ID].StartedAt = have.State.StartedAt
+	}
+	r.RestoreBegun = true
+	if err := h.Records.save(r); err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Networks)) {
+		if err := h.restoreNetwork(ctx, r, p.ComposeProject, name); err != nil {
+			return fmt.Errorf("restore network %s: %w", name, err)
+		}
+	}
+	for i, c := range p.Containers {
+		policy, warnings := r.Containers[c.ID].safePolicy(c)
+		if err := h.Engine.SetRestartPolicy(ctx, c.ID, policy); err != nil {
+			return fmt.Errorf("restore the restart policy of container %s: %w", c.Name, err)
+		}
+		p.Containers[i].StartsAtBoot, p.Warnings = policy.IsAlways(), append(p.Warnings, warnings...)
+	}
+	r.RestoreEnded = true
+	if err := h.Records.save(r); err != nil {
+		return err
+	}
+	return h.start(ctx, r, req.RestoreComposeRequest)
+}
+
+// checkEnded asks the engine, because the leader gives up on the tasks of a node that was down.
+func (h Host) checkEnded(ctx context.Context, stack string) error {
+	all, err := h.Engine.List(ctx, stacklabel.Key, stack)
+	for _, c := range all {
+		if c.State == container.StateRunning || c.State == container.StatePaused {
+			return fmt.Errorf("container %.12s of the stack is still running", c.ID)
+		}
+	}
+	return err
+}
+
+func (h Host) restoreNetwork(ctx context.Context, r record, p api.ComposeProject, name string) (err error) {
+	var id string
+	if i := slices.IndexFunc(p.Networks, func(n api.ComposeNetwork) bool { return n.Name == name }); i >= 0 {
+		id = p.Networks[i].ID
+	}
+	for _, c := range p.Containers {
+		endpoint, wasAttached := r.Containers[c.ID].Endpoints[name]
+		if !wasAttached || c.Running {
+			continue
+		}
+		if id == "" {
+			if id, err = h.Engine.CreateNetwork(ctx, name, r.Networks[name]); err != nil {
+				return err
+			}
+		}
+		endpoint.NetworkID = id // as before the takeover; the engine would set it only at the start
+		if err := h.Engine.Reconnect(ctx, name, c.ID, endpoint); err != nil {
+			return fmt.Errorf("connect container %s: %w", c.Name, err)
+		}
+	}
+	return nil
+}
+
+// safePolicy returns the restart policy to restore. An old image must not start by itself on a newer one's data.
+func (was *recordedContainer) safePolicy(c api.ComposeContainer) (_ container.RestartPolicy, warnings []string) {
+	if was.OtherImage == "" || !takeover.WritesData(c) {
+		return was.Policy, nil
+	}
+	policy := was.Policy
+	warning := fmt.Sprintf("Warning: the stack ran %s with another image (%s) than container %s has (%s). If that has "+
+		"converted the data, go back with 'up -d --pull always --build' instead of 'start'.",
+		c.Service, was.OtherImage, c.Name, c.Image)
+	switch {
+	case policy.IsAlways():
+		policy = container.RestartPolicy{Name: container.RestartPolicyUnlessStopped}
+	case policy.IsOnFailure(): // the stop may have left a nonzero exit code
+		policy = container.RestartPolicy{Name: container.RestartPolicyDisabled}
+	}
+	if policy != was.Policy {
+		warning += fmt.Sprintf(" So that it does not start by itself, its restart policy is %q; to change that, run "+
+			"'docker update --restart %s %s'.", policy.Name, was.Policy.Name, c.Name)
+	}
+	return policy, []string{warning}
+}
+
+// start continues after an error, so that as much of the project runs as possible.
+func (h Host) start(ctx context.Context, r record, req api.RestoreComposeRequest) (errs error) {
+	for _, id := range req.Start {
+		if r.Containers[id] == nil {
+			continue
+		}
+		if err := h.Engine.Start(ctx, id); err != nil {
+			errs = errors.Join(errs, fmt.Errorf("start %s: %w", r.Containers[id].Service, err))
+		} else if slices.Contains(req.AwaitHealthy, id) {
+			h.awaitHealthCheck(ctx, id)
+		}
+	}
+	return errs
+}
+
+func (h Host) awaitHealthCheck(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	defer cancel()
+	for retry.Sleep(ctx, healthPoll) {
+		have, err := h.Engine.Inspect(ctx, id)
+		if err != nil || have.State.Health == nil || have.State.Health.Status != container.Starting {
+			return
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package takeover
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+)
+
+// WayBack returns the commands that undo a takeover.
+func WayBack(stack string, p api.ComposeProject) string {
+	return fmt.Sprintf("To go back, run 'miniswarm stack rm --wait %s', then the command that it prints: normally %s. "+
+		"If volumes have moved, move them back first.", stack, composeCommand(p, "start"))
+}
+
+// HowToStart says what to do with a project that was restored.
+func HowToStart(p api.ComposeProject) string {
+	text := fmt.Sprintf("To go back to Docker Compose, run %s.", composeCommand(p, "start"))
+	if slices.ContainsFunc(p.Containers, func(c api.ComposeContainer) bool { return c.StartsAtBoot }) {
+		text += " Its containers with 'restart: always' also start at the next boot, unless you remove them or " +
+			"deploy the stack again."
+	}
+	return text
+}
+
+// HowToRecreate says what to do with a project that was not restored, as after a takeover by 0.8.
+func HowToRecreate(p api.ComposeProject) string {
+	return fmt.Sprintf("To go back to Docker Compose, run %s, with the flags that you usually give Compose. "+
+		"If volumes have moved, move them back first.", composeCommand(p, "up -d --force-recreate"))
+}
+
+// composeCommand quotes a command for the project, and says where to run it. It names even a default file, because
+// Compose would otherwise add an override.
+func composeCommand(p api.ComposeProject, command string) string {
+	flags := repeatFlag("-f", relativeTo(p.Dir, p.Files)) + repeatFlag("--env-file", relativeTo(p.Dir, p.EnvFiles))
+	if p.Name != path.Base(p.Dir) {
+		flags = repeatFlag("-p", []string{p.Name}) + flags
+	}
+	return fmt.Sprintf("'docker compose%s %s' in %s on %s",
+		flags, command, cmp.Or(p.Dir, "the project's directory"), p.Node)
+}
+
+// CheckRestore returns an error if the project's containers would start beside the stack, or on outdated data.
+func CheckRestore(p api.ComposeProject, req ReturnRequest) error {
+	if len(req.Remaining) > 0 {
+		return fmt.Errorf("the stack still has service %s", req.Remaining[0])
+	}
+	for _, c := range p.Containers {
+		for _, m := range c.Mounts {
+			if m.Lent {
+				return fmt.Errorf("the anonymous volume %s of %s has not been returned yet", m.Target, c.Service)
+			}
+			for _, volume := range volumesWith(req.Stack, m) {
+				if node := req.Moved[volume]; node != "" {
+					return fmt.Errorf("the data of %s has moved to %s; move volume %s back with 'miniswarm volume move'",
+						c.Service, node, volume)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// volumesWith returns the names under which the cluster may have moved a mount's data.
+func volumesWith(stack string, m api.ComposeMount) (names []string) {
+	if !path.IsAbs(m.Source) {
+		return []string{m.Source}
+	}
+	for _, dir := range hostdata.Enclosing(m.Source) {
+		names = append(names, hostdata.Name(stack, dir))
+	}
+	return names
+}
+
+// WritesData reports whether a container has a mount whose contents another image could have converted.
+func WritesData(c api.ComposeContainer) bool {
+	return slices.ContainsFunc(c.Mounts, func(m api.ComposeMount) bool {
+		if m.Anonymous {
+			return isLendable(m)
+		}
+		return !m.ReadOnly && !isSystemPath(m) && !isConfigFile(m)
+	})
+}
+
+// planRetake lets a removed stack be deployed again without --take-over, if nobody has used the way back. It returns
+// the projects as they will be then.
+func (d *decider) planRetake() []api.ComposeProject {
+	i := slices.IndexFunc(d.Projects, func(p api.ComposeProject) bool { return p.RestoredBy == d.Stack })
+	if d.Requested || i < 0 {
+		return d.Projects
+	}
+	projects := slices.Clone(d.Projects)
+	p := &projects[i]
+	d.Retakes, d.Steps = true, api.TakeOverRequest{NodeID: p.NodeID, Project: p.Name}
+	d.planNetworks(*p)
+	p.Networks, p.Containers = nil, slices.Clone(p.Containers)
+	for i := range p.Containers {
+		p.Containers[i].StartsAtBoot = false
+	}
+	return projects
+}

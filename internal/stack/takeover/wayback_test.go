@@ -1,0 +1,49 @@
+package takeover
+
+import (
+	"testing"
+
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+)
+
+func TestOnlyCurrentAndUnusedDataIsRestored(t *testing.T) {
+	moved := func(volume string) ReturnRequest {
+		return ReturnRequest{Stack: "blog", Moved: map[string]string{volume: "vm2"}}
+	}
+	b := newBlog(stopped)
+	if err := CheckRestore(*b.project, moved("shop_rows")); err != nil {
+		t.Error(err)
+	}
+	for _, req := range []ReturnRequest{
+		{Remaining: []string{"blog_db"}}, moved("blog_rows"),
+		moved(hostdata.Name("blog", "/srv/blog/data")), moved(hostdata.Name("blog", "/srv/blog")),
+	} {
+		if CheckRestore(*b.project, req) == nil {
+			t.Errorf("restored despite %+v", req)
+		}
+	}
+	if b.db.Mounts[1].Lent = true; CheckRestore(*b.project, ReturnRequest{}) == nil {
+		t.Error("restored without the anonymous volume")
+	}
+}
+
+func TestAnUnusedWayBackNeedsNoFlag(t *testing.T) {
+	restored := func(b *blog) { b.project.RestoredBy = "blog" }
+	b := newBlog(stopped, startsAtBoot, noAnonymous, restored)
+	if p := Decide(b.Facts); !p.Retakes || len(p.Refusals) > 0 || len(p.Removed) != 1 || !b.db.StartsAtBoot {
+		t.Errorf("got %+v", p)
+	}
+	for i, changes := range [][]change{{noAnonymous}, {restored}, {noAnonymous, restored, guest}} {
+		if p := Decide(newBlog(append(changes, stopped, startsAtBoot)...).Facts); len(p.Refusals) == 0 {
+			t.Errorf("case %d is not refused", i)
+		}
+	}
+}
+
+func TestAnExternalNetworkIsKeptWithItsGuests(t *testing.T) {
+	external := func(b *blog) { b.Networks, b.ExternalNetworks = nil, b.Networks }
+	p := Decide(newBlog(flag, guest, external).Facts)
+	if len(p.Refusals)+len(p.FreedBridges().Devices) > 0 || len(p.Steps.KeptNetworks) != 1 {
+		t.Errorf("got %+v", p)
+	}
+}

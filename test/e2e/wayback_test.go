@@ -1,0 +1,110 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/lab"
+)
+
+// expectDB checks the state and the restart policy of Compose's database.
+func (p *composeProject) expectDB(want string) {
+	p.t.Helper()
+	expectParts(p.t, p.shell("docker inspect -f '{{.State.Status}} {{.HostConfig.RestartPolicy.Name}}' blog-db-1"), want)
+}
+
+func TestAFailedTakeoverGoesBack(t *testing.T) {
+	p := newComposeProject(t, "goback")
+	const list = "docker ps -q | sort; miniswarm service ls -q"
+	before := p.shell(list)
+	for _, failure := range []struct{ line, flags string }{
+		{"entrypoint: /missing", ""},
+		{"healthcheck: {test: [CMD, /missing], start_period: 1h}", "--timeout 10s"},
+	} {
+		out := p.shell("sed 's|pull_policy: missing|" + failure.line + "|' compose.yml >bad.yml\n" +
+			"! miniswarm stack deploy --take-over --rollback-on-failure -c bad.yml blog " + failure.flags)
+		expectParts(t, out, "blog on vm1 is running again")
+		expectNone(t, out, "stay stopped")
+		if after := p.shell(list); after != before {
+			t.Fatalf("running: %s, want %s", after, before)
+		}
+		p.expectDB("running always")
+		p.write("b")
+	}
+
+	// The time limit expires while a container ignores its stop signal.
+	p.shell(`sed -i 's|pull_policy: missing|&\n    stop_signal: SIGWINCH|' compose.yml; compose up -d`)
+	expectParts(t, p.shell("! miniswarm stack deploy --take-over --rollback-on-failure --timeout 6s"), "is running again")
+	expectParts(t, p.shell("docker events --since 1m --until 0s -f container=blog-web-1 --format {{.Action}} | "+
+		"tail -1"), "start")
+
+	out := p.shell("compose kill web; sed -i /stop_signal/d compose.yml; miniswarm stack deploy --take-over\n" +
+		"sed 's|pull_policy: missing|entrypoint: /missing|' compose.yml >bad.yml\n" +
+		"! miniswarm stack deploy --take-over --rollback-on-failure -c bad.yml blog")
+	expectParts(t, out, "rolled back to release")
+	p.expectDB("exited no")
+	p.write("c")
+}
+
+func TestTheWayBackRestoresNetworksAndDoesNoHarm(t *testing.T) {
+	c := ownCluster(t, "wayback", lab.Options{Nodes: 2, Managers: 1, Cluster: true})
+	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
+	p := &composeProject{testCluster: c, t: t}
+	file := writeFile(t, "compose.yml", fmt.Sprintf(`services:
+  db:
+    image: %s:1
+    restart: always
+    volumes: ["rows:/rows"]
+    networks: {default: {aliases: [sql], ipv4_address: 172.16.238.9}, back: {}}
+    deploy: {update_config: {monitor: 1s}}
+volumes: {rows: {}}
+networks:
+  default: {ipam: {config: [{subnet: 172.16.238.0/24}]}}
+  back: {internal: true}
+`, c.witness))
+	const describe = `docker network inspect -f '{{.Labels}} {{.Internal}} {{.Driver}}' blog_default blog_back
+docker inspect -f '{{.Id}} {{with .NetworkSettings.Networks.blog_default}}{{.IPAddress}} {{.Aliases}}{{end}}' blog-db-1`
+	p.shell("cp " + file + " .; compose up -d; sed -i 's/, ipv4_address: [0-9.]*//' compose.yml")
+	before := p.shell(describe)
+	eventually(t, "the leader knows the project's route", stepTimeout, func() error {
+		out := p.shell("cp compose.yml /etc/other.yml; miniswarm stack deploy --dry-run -c /etc/other.yml other || sleep 2")
+		if !strings.Contains(out, "overlaps with route") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	expectParts(t, p.shell("! miniswarm stack deploy"), "add --take-over")
+	p.shell("miniswarm stack deploy --take-over --dry-run; miniswarm stack deploy --take-over")
+
+	p.startSSHForKeys(t)
+	p.giveKey(t, "ci", "--deploy", "blog")
+	expectParts(t, p.shell("miniswarm --host ssh://ci stack rm --wait blog"), "--force-recreate")
+	p.expectDB("exited no")
+	expectParts(t, p.shell("miniswarm stack rm --wait blog"), "at the next boot")
+	p.expectDB("exited always")
+	p.shell("miniswarm stack deploy")
+	p.expectDB("exited no")
+
+	expectParts(t, p.shell("miniswarm volume move blog_rows vm2; miniswarm stack rm --wait blog"), "has moved to vm2")
+	p.expectDB("exited no")
+	p.shell("miniswarm volume move blog_rows vm1; miniswarm stack rm --wait blog")
+	p.expectDB("exited always")
+
+	// A client that does not look for Compose brings the stack back, with another image.
+	dockerfile := writeFile(t, "Dockerfile", fmt.Sprintf("FROM %s:1\nCOPY Dockerfile /\n", c.witness))
+	p.shell("DOCKER_BUILDKIT=0 docker build -q -t " + c.Registry() + "/newer " + filepath.Dir(dockerfile) + "\n" +
+		"miniswarm service create -q --name blog_db --label com.docker.stack.namespace=blog --no-resolve-image " +
+		"--constraint node.hostname==vm1 " + c.Registry() + "/newer")
+	p.expectDB("exited no")
+	expectParts(t, p.shell("miniswarm stack rm --wait blog"), "ran db with another image")
+	p.shell("cp " + file + " .; compose up -d")
+	p.expectDB("running unless-stopped")
+	if after := p.shell(describe); after != before {
+		t.Errorf("got %s, want %s", after, before)
+	}
+	expectParts(t, p.shell("compose stop; sed -i 's/, ipv4_address: [0-9.]*//' compose.yml; ! miniswarm stack deploy"),
+		"add --take-over")
+}
