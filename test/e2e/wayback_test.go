@@ -36,12 +36,14 @@ func TestAFailedTakeoverGoesBack(t *testing.T) {
 	}
 
 	// The time limit expires while a container ignores its stop signal.
-	p.shell(`sed -i 's|pull_policy: missing|&\n    stop_signal: SIGWINCH|' compose.yml; compose up -d`)
-	expectParts(t, p.shell("! miniswarm stack deploy --take-over --rollback-on-failure --timeout 6s"), "is running again")
-	expectParts(t, p.shell("docker events --since 1m --until 0s -f container=blog-web-1 --format {{.Action}} | "+
-		"tail -1"), "start")
+	p.shell(`sed -i 's|pull_policy: missing|&\n    stop_signal: SIGWINCH\n    stop_grace_period: 15s|' compose.yml
+compose up -d`)
+	const lastStart = "docker inspect -f {{.State.StartedAt}} blog-web-1"
+	before = p.shell(lastStart)
+	expectParts(t, p.shell("! miniswarm stack deploy --take-over --rollback-on-failure --timeout 10s"), "is running again")
+	expectNone(t, p.shell(lastStart), before)
 
-	out := p.shell("compose kill web; sed -i /stop_signal/d compose.yml; miniswarm stack deploy --take-over\n" +
+	out := p.shell("compose kill web; sed -i /stop_/d compose.yml; miniswarm stack deploy --take-over\n" +
 		"sed 's|pull_policy: missing|entrypoint: /missing|' compose.yml >bad.yml\n" +
 		"! miniswarm stack deploy --take-over --rollback-on-failure -c bad.yml blog")
 	expectParts(t, out, "rolled back to release")
@@ -70,7 +72,8 @@ docker inspect -f '{{.Id}} {{with .NetworkSettings.Networks.blog_default}}{{.IPA
 	p.shell("cp " + file + " .; compose up -d; sed -i 's/, ipv4_address: [0-9.]*//' compose.yml")
 	before := p.shell(describe)
 	eventually(t, "the leader knows the project's route", stepTimeout, func() error {
-		out := p.shell("cp compose.yml /etc/other.yml; miniswarm stack deploy --dry-run -c /etc/other.yml other || sleep 2")
+		out := p.shell("cp compose.yml /etc/other.yml\n" +
+			"miniswarm stack deploy --dry-run -c /etc/other.yml other >/dev/null || true")
 		if !strings.Contains(out, "overlaps with route") {
 			return errors.New(out)
 		}
