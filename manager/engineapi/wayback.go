@@ -61,7 +61,8 @@ func retakeCompose(c Manager, w http.ResponseWriter, r *http.Request, req api.Ta
 		return err
 	}
 	req.Stack = r.PathValue("id")
-	if _, err := nodecall.Ask[any](r.Context(), c.Dial, req.NodeID, http.MethodPost, takeover.PathRetake, req); err != nil {
+	_, err = nodecall.Ask[any](r.Context(), c.Dial, req.NodeID, http.MethodPost, takeover.PathRetake, req)
+	if err != nil {
 		return nodeFailure(snap, req.NodeID, err)
 	}
 	awaitFreeSubnets(r.Context(), c, req)
