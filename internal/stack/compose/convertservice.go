@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/template"
 	"github.com/miniswarm/miniswarm/internal/base/localpath"
 )
 
@@ -47,6 +48,7 @@ func (c *converter) spec() swarm.ServiceSpec {
 	if l := c.Logging; l != nil {
 		spec.TaskTemplate.LogDriver = &swarm.Driver{Name: l.Driver, Options: l.Options}
 	}
+	template.EscapeForeign(&spec)
 	return spec
 }
 

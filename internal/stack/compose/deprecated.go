@@ -7,6 +7,8 @@ import (
 	model "github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster/template"
 )
 
 // Where is the old name of Position.
@@ -50,6 +52,7 @@ func (s *Stack) Adjust(service string, spec *swarm.ServiceSpec) {
 			c.Mounts[i].BindOptions, c.Mounts[i].TmpfsOptions = m.BindOptions, m.TmpfsOptions
 		}
 	}
+	template.EscapeForeign(spec)
 }
 
 // ConfigData returns the content of a config that comes from the Compose file itself or from the environment.
