@@ -18,6 +18,8 @@ import (
 
 // world is a project in /p, and a cluster of vm1, vm2 and vm3.
 type world struct {
+	fileIDs map[string]string // by node
+
 	dir         string
 	local       map[string]Local
 	has         map[string]string // the nodes that have a path or a volume

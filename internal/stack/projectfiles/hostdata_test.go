@@ -3,6 +3,7 @@ package projectfiles
 import (
 	"os"
 	"path"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -38,6 +39,7 @@ func (w *world) addFacts(n *api.NodeSources, q api.SourcesRequest) {
 		}
 		n.Facts[p] = api.PathFacts{
 			Kind: n.Kinds[p], File: isFile, Small: p != "/p/big", Registered: w.moves != nil, Digest: w.digests[p],
+			ID: w.fileIDs[n.ID],
 		}
 	}
 }
@@ -182,6 +184,27 @@ func TestEditsOfAnOutdatedCopy(t *testing.T) {
 		w.deployed, w.unreachable = nil, "vm2"
 		if got := w.deploy(c.mount); !c.modified && got != "refused" {
 			t.Errorf("%+v, without the current copy: %s", c, got)
+		}
+	}
+}
+
+func TestEditsOfAnOutdatedAbsolutePath(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("nodes run Linux")
+	}
+	for _, mode := range []string{"", ":ro"} {
+		for _, machine := range []string{"vm1", "vm2", "laptop"} {
+			w, dir := newServer(), t.TempDir()
+			if err := os.WriteFile(dir+"/a", nil, 0o644); err != nil {
+				t.Fatal(err)
+			}
+			w.has[dir], w.fileIDs = "vm1", map[string]string{machine: FileID(dir)}
+			w.deploy(dir + mode)
+			w.moveToVM2(dir, time.Time{})
+			got := w.deploy(dir + mode)
+			if got != "bind" || strings.Contains(w.lines, "NOT deployed (a)") != (machine == "vm1") {
+				t.Errorf("%q on %s: %s: %s", mode, machine, got, w.lines)
+			}
 		}
 	}
 }

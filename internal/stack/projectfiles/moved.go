@@ -81,22 +81,28 @@ func (x *decider) decideMoved(b *bind) decision {
 // outdatedSince returns when this machine's copy of a source stopped being the current one.
 func (p *Plan) outdatedSince(d decision) (since time.Time, isOutdated bool) {
 	_, wasSent := cluster.SentFiles(p.deployedMount(d.bind))
-	isUndecided := d.fate == stays || d.fate == sent && !wasSent && !p.SendAlways
+	isUndecided := d.fate == stays || d.fate == created || d.fate == sent && !wasSent && !p.SendAlways
 	hasFiles := d.local.Kind == File || d.local.Kind == Directory && !d.local.Placeholders
 	moves := p.movesOf(d.Source)
-	if !isUndecided || !hasFiles || len(moves) == 0 {
+	if !isUndecided || d.ofProject && !hasFiles || len(moves) == 0 {
 		return since, false
 	}
-	id := FileID(d.Source)
+	id, isCopy := FileID(d.Source), d.ofProject // on a machine that is no node, other paths have unrelated files
 	for _, n := range p.Nodes {
 		if id != "" && n.Facts[d.Source].ID == id { // the command runs on that node
+			isCopy = true
 			moves = slices.DeleteFunc(slices.Clone(moves), func(o cluster.OutdatedVolume) bool { return o.Node != n.ID })
 		}
 	}
-	if len(moves) == 0 {
+	if !isCopy || len(moves) == 0 {
 		return since, false
 	}
 	return slices.MinFunc(moves, func(a, b cluster.OutdatedVolume) int { return a.Since.Compare(b.Since) }).Since, true
+}
+
+// mayUpload reports whether an outdated copy may replace the current one.
+func (p *Plan) mayUpload(d decision) bool {
+	return d.ofProject && d.fate != created && !p.isWritten(d.bind)
 }
 
 // Examine measures new host data, and looks for edits in outdated copies. Only those cases make it ask the nodes.
@@ -111,7 +117,7 @@ func (p *Plan) Examine(ask func(api.SourcesRequest) (api.SourcesResponse, error)
 		if since, d.isOutdated = p.outdatedSince(*d); !d.isOutdated {
 			continue
 		}
-		if d.edits = modifiedSince(d.Source, since, !p.isWritten(d.bind)); p.isWritten(d.bind) {
+		if d.edits = modifiedSince(d.Source, since, p.mayUpload(*d)); !p.mayUpload(*d) {
 			q.Digest = append(q.Digest, d.edits...)
 		} else {
 			q.Digest, q.Measure = append(q.Digest, d.Source), append(q.Measure, d.Source)
@@ -148,7 +154,7 @@ func (p *Plan) compare(d *decision) {
 	}
 	isSame := func(path string) bool { return current(path) != "" && current(path) == TreeDigest(path) }
 	switch {
-	case p.isWritten(d.bind):
+	case !p.mayUpload(*d):
 		d.edits = slices.DeleteFunc(d.edits, isSame)
 	case isSame(d.Source):
 		d.edits = nil
@@ -178,7 +184,7 @@ func (p *Plan) currentNode(d decision) string {
 
 // outdatedEdits returns the warning about d.edits.
 func (p *Plan) outdatedEdits(d decision) string {
-	if !p.isWritten(d.bind) && d.local.Err == nil {
+	if p.mayUpload(d) && d.local.Err == nil {
 		return fmt.Sprintf(mayBeEdited+"it has moved to %s, where it differs, perhaps because it was edited there; "+
 			"to use this machine's version, add --send-files", p.currentNode(d))
 	}
@@ -187,7 +193,7 @@ func (p *Plan) outdatedEdits(d decision) string {
 		text += " (" + FileList(files) + ")"
 	}
 	text += fmt.Sprintf(": it has moved to %s, so copy them to %s there", p.currentNode(d), d.Source)
-	if !d.ReadOnly {
+	if !d.ReadOnly && d.ofProject {
 		text += "; if no task writes to it, add :ro"
 	}
 	return text

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
 // This file builds the warnings about replicas that lose access to their local volumes when a node is drained,
@@ -58,6 +59,18 @@ func dependents(snap *cluster.Snapshot, n *cluster.Node) (all []dependent) {
 				if nodes := snap.VolumeNodes(name); len(nodes) == 1 && nodes[0] == n.ID {
 					add(name, 0)
 				}
+			}
+		}
+	}
+	return all
+}
+
+// pathDependents is [dependents] for host paths. It names no replicas.
+func pathDependents(snap *cluster.Snapshot, n *cluster.Node) (all []dependent) {
+	for s := range snap.Services() {
+		for _, h := range hostdata.Of(&s.Spec) {
+			if Concurrency(&s.Spec) > 0 && NodeOfPaths(snap, &s.Spec) == n.ID {
+				all = append(all, dependent{Place: Place{h.Volume, n.ID}, service: s})
 			}
 		}
 	}
@@ -160,7 +173,7 @@ func stayingAway(snap *cluster.Snapshot, n *cluster.Node) (warnings []string) {
 		if there == nil || there.ID == n.ID {
 			continue
 		}
-		for _, d := range dependents(snap, there) {
+		for _, d := range slices.Concat(dependents(snap, there), pathDependents(snap, there)) {
 			if d.Volume == v.Name && !told[d.service] {
 				told[d.service] = true
 				warnings = append(warnings, fmt.Sprintf("%s stays on %s, to which its data has moved; to bring it "+
