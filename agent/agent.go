@@ -173,6 +173,7 @@ type Agent struct {
 	reporter    *statusReporter
 	node        *nodeState
 	describer   *describer
+	sources     sourceWatcher
 	inventory   *volumereport.Tracker
 	copies      *volumehost.Host // may be nil
 	blobs       *blobfetch.Fetcher
@@ -246,6 +247,7 @@ func New(cfg Config) (*Agent, error) {
 	if cfg.Mesh != nil {
 		a.describer.fileLimit = openfiles.Own()
 	}
+	a.sources.due = make(chan struct{}, 1)
 	a.inventory = volumereport.NewTracker(cfg.VolumeList, a.Redescribe)
 	a.logRetainer = &logRetainer{
 		Engine: cfg.Engine, store: logretention.New(filepath.Join(cfg.StateDir, retainedLogsDir)), log: a.log,
@@ -434,6 +436,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.presence.Run(ctx) })
 	g.Go(func() error { return a.describer.run(ctx) })
 	g.Go(func() error { return a.inventory.Run(ctx) })
+	g.Go(func() error { return a.sources.run(ctx, a.Redescribe) })
 	g.Go(func() error { return a.dataPlane.Run(ctx) })
 	g.Go(func() error { return a.cleaner.run(ctx) })
 	if a.pulling != nil {

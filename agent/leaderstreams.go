@@ -128,6 +128,7 @@ func (a *Agent) streamHandler() http.Handler {
 	mux.Handle("POST "+hiddenfiles.Path, hiddenfiles.Handler(a.cfg.VolumeList))
 	mux.Handle("POST /image-volumes", serveImageVolumes(a.cfg.VolumeCopies))
 	mux.Handle("POST "+volumecopy.PathPull, serveImagePull(a.worker.runtime))
+	mux.HandleFunc("POST /planned-paths", servePathQuery(a.checkPlannedPaths))
 	mux.HandleFunc("POST /missing-paths", servePathQuery(a.missingPaths))
 	mux.HandleFunc("POST /path-kinds", servePaths(pathKinds))
 	mux.HandleFunc("POST /path-facts", servePathQuery(a.pathFacts))

@@ -36,8 +36,10 @@ func servePathQuery[Q, T any](inspect func(context.Context, Q) T) http.HandlerFu
 }
 
 func (a *Agent) missingPaths(ctx context.Context, paths []string) []string {
-	return slices.DeleteFunc(a.withoutUnmounted(ctx, paths), func(path string) bool {
-		_, err := os.Stat(path)
-		return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR)
-	})
+	return slices.DeleteFunc(a.withoutUnmounted(ctx, paths), mayExist)
+}
+
+func mayExist(path string) bool {
+	_, err := os.Stat(path)
+	return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR)
 }

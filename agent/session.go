@@ -21,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
+	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 )
 
 // A session is the agent's long-lived connection to the leader, with JSON messages in both directions. The agent opens
@@ -223,6 +224,8 @@ func (s *session) sendHello(running ...string) error {
 	cfg := s.a.cfg
 	description := cluster.WithVolumes(s.a.describer.description(), s.a.inventory.Report())
 	description = cluster.WithRestarting(description, s.a.restarting.Load())
+	_, missingPaths := s.a.sources.state()
+	description = bindsource.With(description, missingPaths)
 	logServices, retainsLogs := s.a.logRetainer.services()
 	return s.send(protocol.FromAgent{Hello: &protocol.Hello{
 		Description: cluster.WithFeatureLevel(description, cluster.CurrentFeatureLevel),
@@ -403,6 +406,7 @@ func (s *session) handleAssignments(as *protocol.Assignments) error {
 	s.assignmentsSeq = as.Seq
 	s.a.worker.apply(as)
 	s.a.copies.Register(as.HostData)
+	s.a.sources.watch(&s.a.sources.needed, as.BindSources)
 	if as.Node != nil && s.a.cfg.OnNode != nil {
 		s.a.cfg.OnNode(as.Node)
 	}

@@ -263,7 +263,8 @@ func (r *rebalancer) moveOne(h *movableTasks, forTotals bool) bool {
 	next.NodeID, next.Spec, next.SpecVersion = "", h.service.Spec.TaskTemplate, h.service.SpecVersion
 	r.accounts.SetTask(t, &leaving)
 	h.load.add(-1)
-	placed := r.accounts.Place(scheduler.Group{Task: &next, N: 1}, r.now).Placements
+	avoid := volumeplace.Destination{}.WithSources(r.snap, h.service, &next).Avoid
+	placed := r.accounts.Place(scheduler.Group{Task: constrained(&next, avoid), N: 1}, r.now).Placements
 	if len(placed) > 0 {
 		to := r.loadOf(h.service, h.counts, r.snap.Node(placed[0].NodeID))
 		levels := len(to)

@@ -42,6 +42,7 @@ func requiredNode(tx *draft, s *service, t *cluster.Task) string {
 func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (others []*cluster.Task) {
 	avoids := func(t *cluster.Task) bool { return !s.mode.perNode() && len(nodesToAvoid(pc.tx, s, t)) > 0 }
 	isBound := s.inGroup() || volumeplace.HasVolumes(tasks[0]) || len(nodesOfMembers(pc.tx, s)) > 0
+	isBound = isBound || restrictsNodes(volumeplace.Destination{}.WithSources(pc.tx.snap, s.obj, tasks[0]))
 	hasPast := func(t *cluster.Task) bool {
 		return avoids(t) || holderFor(pc.tx, s, t) != nil || nodeOfBindMounts(pc.tx, s, t) != ""
 	}
@@ -195,6 +196,8 @@ func (pc *placer) bookNode(
 	}
 	if len(res.Placements) > 0 {
 		pl = res.Placements[0]
+	} else if v.MissingPaths != "" {
+		res.Explanation += "; it must avoid the nodes that lack a current copy of " + v.MissingPaths
 	} else if len(v.Avoid) > 0 {
 		res.Explanation += "; it must avoid the nodes on which its volume is outdated, see 'miniswarm volume ls'"
 	}

@@ -259,6 +259,8 @@ type Assignments struct {
 	StaleData []string `json:",omitempty"`
 	// HostData has the paths that the node must register as volumes. Nil changes nothing.
 	HostData []cluster.HostData `json:",omitzero"`
+	// BindSources has the paths whose absence the node must report. Nil changes nothing.
+	BindSources []string `json:",omitzero"`
 	// Readiness says when tasks count as working, by id. It has those for which that is new or has changed.
 	Readiness map[string]Readiness `json:",omitempty"`
 }

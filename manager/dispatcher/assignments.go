@@ -28,6 +28,7 @@ type sentAssignments struct {
 	configs  map[string]uint64          // version index by id
 	networks map[string]uint64          // version index by id
 	hostData sentHostData
+	sources  sentSources
 }
 
 func newSentAssignments() *sentAssignments {
@@ -112,10 +113,12 @@ func (a *sentAssignments) difference(
 	msg.Secrets, msg.RemoveSecrets = diffObjects(a.secrets, secrets, snap.Secret)
 	msg.Configs, msg.RemoveConfigs = diffObjects(a.configs, configs, snap.Config)
 	msg.HostData = a.hostData.difference(snap, nodeID)
+	msg.BindSources = a.sources.difference(snap)
+	hasPaths := msg.HostData != nil || msg.BindSources != nil
 	changes := len(msg.Tasks) + len(msg.RemoveTasks) + len(msg.Networks) + len(msg.RemoveNetworks) +
 		len(msg.Secrets) + len(msg.RemoveSecrets) + len(msg.Configs) + len(msg.RemoveConfigs) + len(msg.Drained) +
 		len(msg.Readiness)
-	if isEmpty := msg.Node == nil && msg.HostData == nil && changes == 0; isEmpty && a.seq > 0 {
+	if isEmpty := msg.Node == nil && !hasPaths && changes == 0; isEmpty && a.seq > 0 {
 		return nil
 	}
 	a.seq++

@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/demotion"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -30,6 +31,7 @@ func storedClientNode(n *cluster.Node) swarm.Node {
 	out.Status.State = n.State()
 	out.Description = cluster.WithRestarting(openfiles.With(out.Description, 0), false)
 	out.Description = cluster.WithWireGuard(hostrange.With(out.Description, nil), cluster.WireGuard{})
+	out.Description = bindsource.With(out.Description, "")
 	out.Description = cluster.WithFeatureLevel(cluster.WithVolumes(out.Description, nil), cluster.BaseFeatureLevel)
 	if out.Spec.Labels == nil {
 		out.Spec.Labels = map[string]string{}

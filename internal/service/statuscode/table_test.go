@@ -25,6 +25,7 @@ var all = map[*Code][]any{
 	VolumeExcluded: {"vm1", "data", "advice"}, VolumeMissing: {"data", "vm1", "advice"},
 	ErrorRateExceeded: {"all fail"}, ErrorRateFine: nil, ErrorRateShared: nil, ErrorRateUnjudged: nil,
 	ErrorRateAlone: nil, NotHealthyYet: {"why"}, HealthOverdue: {"why"}, PullFailed: nil,
+	WaitsForPath: {"vm1", "/a", "down"},
 }
 
 func TestTextsHaveTheirCodes(t *testing.T) {

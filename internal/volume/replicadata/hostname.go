@@ -110,7 +110,7 @@ func ranLater(t, other *cluster.Task) bool {
 // passesHostname is false for start-first, where two running containers would have one name.
 func passesHostname(snap *cluster.Snapshot, s *cluster.Service) bool {
 	startsFirst := s.Spec.UpdateConfig != nil && s.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst
-	return s.Spec.Mode.Replicated != nil && !startsFirst && hasReleases(snap, s)
+	return s.Spec.Mode.Replicated != nil && !startsFirst && HasReleases(snap, s)
 }
 
 // mayHaveData includes shared storage, such as NFS.

@@ -48,10 +48,11 @@ func Kept(snap *cluster.Snapshot, s *cluster.Service) bool {
 	if s == nil || s.Spec.Mode.ReplicatedJob != nil || s.Spec.Mode.GlobalJob != nil {
 		return false
 	}
-	return settings.StayWithVolumes.Bool(s.Spec.Labels) && hasReleases(snap, s)
+	return settings.StayWithVolumes.Bool(s.Spec.Labels) && HasReleases(snap, s)
 }
 
-func hasReleases(snap *cluster.Snapshot, s *cluster.Service) bool {
+// HasReleases reports whether a service is in a stack that miniswarm's own "stack deploy" has deployed.
+func HasReleases(snap *cluster.Snapshot, s *cluster.Service) bool {
 	if stack := s.Spec.Labels[stacklabel.Key]; stack != "" {
 		for r := range snap.Releases() {
 			if r.Stack == stack {
@@ -64,7 +65,7 @@ func hasReleases(snap *cluster.Snapshot, s *cluster.Service) bool {
 
 // WaitsByDefault returns [cluster.Service.WaitsForData] for a service that is being created.
 func WaitsByDefault(snap *cluster.Snapshot, s *cluster.Service) bool {
-	return hasReleases(snap, s) && snap.CheckFeature(cluster.FeatureAllData) == nil
+	return HasReleases(snap, s) && snap.CheckFeature(cluster.FeatureAllData) == nil
 }
 
 // IsSingle reports whether a service is meant to have at most one replica.

@@ -30,6 +30,8 @@ type Destination struct {
 	Prefer string
 	// Avoid has constraints that the scheduler must add. Suit has those of other services that will need the node too.
 	Avoid, Suit []string
+	// MissingPaths names the sources of bind mounts because of which Avoid excludes nodes.
+	MissingPaths string
 	// Left has the volumes with data that the task starts without.
 	Left []Place
 	// Alike is set if the service's other replicas without a home get the same destination.
@@ -58,9 +60,9 @@ type decision struct {
 func (ix *Index) Decide(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task) Destination {
 	v := ix.byVolumes(snap, s, t)
 	if g, isMember := GroupOf(&s.Spec); isMember {
-		return ix.withGroup(snap, g, t, v)
+		return ix.withGroup(snap, g, t, v).WithSources(snap, s, t, ix.Members(snap, g.GroupID)...)
 	}
-	return withMovedPaths(snap, &s.Spec, v)
+	return withMovedPaths(snap, &s.Spec, v).WithSources(snap, s, t)
 }
 
 // byVolumes returns where the task's own volumes let it run.

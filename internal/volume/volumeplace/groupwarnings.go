@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
@@ -16,14 +17,26 @@ import (
 // directories as host data.
 func PinnedTo(snap *cluster.Snapshot, node string) []string {
 	unlisted := func(s *cluster.Service) []string { return UnlistedOn(snap, &s.Spec, node) }
-	return pathSentences(snap, node, unlisted, "to make it movable, upgrade all nodes and deploy the stack again")
+	unmanaged := func(s *cluster.Service) []string {
+		if len(unlisted(s)) > 0 {
+			return nil
+		}
+		return onlyOn(snap, s, node, false)
+	}
+	return slices.Concat(
+		pathSentences(snap, node, unlisted, "to make it movable, upgrade all nodes and deploy the stack again"),
+		pathSentences(snap, node, unmanaged, "copy it to another node, or, to make it movable, add '"+
+			settings.BackupInclude.Label+": PATH' to deploy.labels and deploy the stack again"))
 }
 
 // pathWarnings returns sentences about all services that a drain or removal of a node leaves without their host paths.
 func pathWarnings(snap *cluster.Snapshot, node string) []string {
 	listed := func(s *cluster.Service) (paths []string) {
+		if OptsOut(&s.Spec) {
+			return onlyOn(snap, s, node, true)
+		}
 		for _, h := range hostdata.Of(&s.Spec) {
-			if OptsOut(&s.Spec) || isCreated(&s.Spec, h) {
+			if isCreated(&s.Spec, h) {
 				continue
 			}
 			if slices.Equal(snap.VolumeNodes(h.Volume), []string{node}) || NodeOfPaths(snap, &s.Spec) == node {

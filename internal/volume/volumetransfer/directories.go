@@ -7,6 +7,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
@@ -73,6 +74,22 @@ func (p *preflight) checkMovesUnasked(volumes []string) error {
 		if p.isLeftOut(name) {
 			return apierror.Conflict("backups leave out the %s, so it moves only if you name it; "+
 				"run 'miniswarm volume move %s NODE'", p.dataText(name), name)
+		}
+	}
+	return nil
+}
+
+// checkBindSources refuses a target that lacks a path which the users mount, and which the move does not bring.
+func (p *preflight) checkBindSources(c volumeSet, to string) error {
+	for _, u := range c.users {
+		for _, path := range bindsource.Needed(p.snap, u.service, &u.task.Spec) {
+			arrives := slices.ContainsFunc(u.task.HostData, func(h cluster.HostData) bool {
+				return hostdata.IsWithin(path, h.Path) && slices.Contains(c.volumes, h.Volume)
+			})
+			if u.active && !arrives && bindsource.IsMissing(p.snap.Node(to), path) {
+				return apierror.Conflict("%s mounts %s, which %s lacks; copy it there, or choose another node",
+					u.name(), path, p.name(to))
+			}
 		}
 	}
 	return nil

@@ -135,6 +135,9 @@ func (p *preflight) checkMoveTarget(c volumeSet, to string) (free int64, err err
 	if err := p.checkReplicaVolumes(c, to); err != nil {
 		return 0, err
 	}
+	if err := p.checkBindSources(c, to); err != nil {
+		return 0, err
+	}
 	for _, name := range c.volumes {
 		switch taken, err := p.occupied(name, to); {
 		case err != nil:

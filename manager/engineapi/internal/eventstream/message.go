@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 )
 
 // MessageFor converts a change to an event of Docker (swarm-semantics, 10.7). ok is false for clusters and tasks,
@@ -73,6 +74,7 @@ func MessageFor(ev *cluster.Event, now time.Time) (m events.Message, ok bool) {
 func onlyVolumesDiffer(old, new *cluster.Node) bool {
 	a, b := *old, *new
 	a.Meta = b.Meta
+	a.Description, b.Description = bindsource.With(a.Description, ""), bindsource.With(b.Description, "")
 	a.Description, b.Description = cluster.WithVolumes(a.Description, nil), cluster.WithVolumes(b.Description, nil)
 	return !slices.Equal(old.Volumes(), new.Volumes()) && reflect.DeepEqual(a, b)
 }

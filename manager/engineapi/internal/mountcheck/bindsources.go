@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
+	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -54,7 +55,11 @@ func BindSources(
 	for n, paths := range missing {
 		if n.Status.State == swarm.NodeStateReady {
 			g.Go(func() error {
-				lacks, err := missingPaths(ctx, dial, n.ID, slices.Collect(maps.Keys(paths)))
+				route := "/missing-paths"
+				if bindsource.Reports(n) {
+					route = "/planned-paths"
+				}
+				lacks, err := nodecall.Ask[[]string](ctx, dial, n.ID, http.MethodPost, route, slices.Collect(maps.Keys(paths)))
 				for _, path := range lacks {
 					paths[path] = true
 				}
@@ -66,13 +71,15 @@ func BindSources(
 	for i, spec := range services {
 		for _, m := range bindMounts(spec) {
 			var lacking []string
+			areAvoided := spec.Mode.Global == nil && spec.Mode.GlobalJob == nil
 			for _, n := range nodes[i] {
 				if missing[n][m.Source] {
 					lacking = append(lacking, nodename.In(snap, n.ID))
+					areAvoided = areAvoided && bindsource.Reports(n)
 				}
 			}
 			if len(lacking) > 0 {
-				p := missingSource(spec.Name, m, lacking, len(nodes[i]))
+				p := missingSource(spec.Name, m, lacking, len(nodes[i]), areAvoided)
 				p.Warning = p.Warning || mayBeCreated(m.Source, spec.Name, services)
 				problems = append(problems, p)
 			}
@@ -81,7 +88,7 @@ func BindSources(
 	return problems
 }
 
-func missingSource(service string, m mount.Mount, lacking []string, nodes int) api.Problem {
+func missingSource(service string, m mount.Mount, lacking []string, nodes int, areAvoided bool) api.Problem {
 	const maxNames = 5
 	slices.Sort(lacking)
 	names := strings.Join(lacking[:min(len(lacking), maxNames)], ", ")
@@ -89,7 +96,9 @@ func missingSource(service string, m mount.Mount, lacking []string, nodes int) a
 		names += fmt.Sprintf(" and %d more", len(lacking)-maxNames)
 	}
 	text := "exists on no node that may run the service (" + names + "); create it there"
-	if len(lacking) < nodes {
+	if len(lacking) < nodes && areAvoided {
+		text = "is missing on " + names + ", so the service cannot run there; to use those nodes, create it there"
+	} else if len(lacking) < nodes {
 		text = "is missing on " + names + ", so tasks fail there; create it there, avoid those nodes with a constraint"
 	}
 	return api.Problem{
@@ -100,18 +109,11 @@ func missingSource(service string, m mount.Mount, lacking []string, nodes int) a
 }
 
 // bindMounts returns the bind mounts whose sources must exist and are the same for all tasks.
-func bindMounts(spec swarm.ServiceSpec) (mounts []mount.Mount) {
+func bindMounts(spec swarm.ServiceSpec) []mount.Mount {
 	if r := spec.Mode.Replicated; r != nil && *r.Replicas == 0 {
 		return nil
 	}
-	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
-		isCreated := m.BindOptions != nil && m.BindOptions.CreateMountpoint || cluster.IsProjectMount(m)
-		isCreated = isCreated || cluster.MountsDaemonSocket(spec.TaskTemplate.ContainerSpec, m)
-		if m.Type == mount.TypeBind && !isCreated && !strings.Contains(m.Source, "{{") {
-			mounts = append(mounts, m)
-		}
-	}
-	return mounts
+	return bindsource.Mounts(spec.TaskTemplate.ContainerSpec)
 }
 
 // mayBeCreated reports whether another service can write to a directory above the path, as a setup job does.

@@ -1,0 +1,83 @@
+// Package bindsource tracks which nodes lack the sources of bind mounts. The leader sends every node the paths that
+// stacks need, each node reports the missing ones in its description, and package volumeplace avoids those nodes.
+package bindsource
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+)
+
+// label is the engine label with a node's report. Managers of every version can store it.
+const label = "miniswarm.missing-paths"
+
+// Mounts returns the bind mounts whose sources must exist and are the same for all tasks. c may be nil.
+func Mounts(c *swarm.ContainerSpec) (mounts []mount.Mount) {
+	if c == nil {
+		return nil
+	}
+	for _, m := range c.Mounts {
+		isCreated := m.BindOptions != nil && m.BindOptions.CreateMountpoint
+		isProvided := cluster.IsProjectMount(m) || cluster.MountsDaemonSocket(c, m)
+		if m.Type == mount.TypeBind && !isCreated && !isProvided && !strings.Contains(m.Source, "{{") {
+			mounts = append(mounts, m)
+		}
+	}
+	return mounts
+}
+
+// Needed returns the paths that decide where a service's task with this spec runs. Global services and those of
+// Docker's commands have none.
+func Needed(snap *cluster.Snapshot, s *cluster.Service, spec *swarm.TaskSpec) (paths []string) {
+	for _, m := range Mounts(spec.ContainerSpec) {
+		paths = append(paths, path.Clean(m.Source))
+	}
+	isGlobal := s.Spec.Mode.Global != nil || s.Spec.Mode.GlobalJob != nil
+	if len(paths) == 0 || isGlobal || !replicadata.HasReleases(snap, s) {
+		return nil
+	}
+	return paths
+}
+
+// Report returns the report of a node that lacks these paths. It has digests, which are short and reveal no names.
+func Report(missing ...string) string {
+	var digests []string
+	for _, p := range missing {
+		sum := sha256.Sum256([]byte(path.Clean(p)))
+		digests = append(digests, hex.EncodeToString(sum[:8]))
+	}
+	slices.Sort(digests)
+	return strings.Join(slices.Compact(digests), " ")
+}
+
+// With returns a node's description with a [Report].
+func With(d swarm.NodeDescription, report string) swarm.NodeDescription {
+	if d.Engine.Labels[label] == report {
+		return d
+	}
+	labels := map[string]string{}
+	maps.Copy(labels, d.Engine.Labels)
+	if labels[label] = report; report == "" {
+		delete(labels, label)
+	}
+	d.Engine.Labels = labels
+	return d
+}
+
+// IsMissing reports whether a node is known to lack a path.
+func IsMissing(n *cluster.Node, path string) bool {
+	report := n.Description.Engine.Labels[label]
+	return report != "" && strings.Contains(report, Report(path))
+}
+
+// Reports says whether a node's version reports missing paths.
+func Reports(n *cluster.Node) bool { return n.FeatureLevel() >= 8 }
