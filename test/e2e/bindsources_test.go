@@ -15,10 +15,6 @@ func TestServicesRunWhereTheirPathsAre(t *testing.T) {
 	c.allowSilence(t)
 	dir := c.hostLocalPath(t)
 	on := func(host, script string) { t.Helper(); c.runScript(t, host, "mkdir -p "+dir+"; cd "+dir+"; "+script) }
-	run := func(code int, command string, parts ...string) {
-		t.Helper()
-		t.Log(command, "\n", c.exits(t, code, command, parts...))
-	}
 	expectHosts := func(service string, replicas int, want string) {
 		t.Helper()
 		hosts := map[string]int{}
@@ -40,38 +36,38 @@ services:
 	on("vm1", "mkdir -p p/html all data; touch p/html/index one.conf two.conf data/a; cp "+file+" p/compose.yml")
 	on("vm2", "mkdir all")
 	deploy := "stack deploy -q -c " + dir + "/p/compose.yml p"
-	run(0, "node update --availability drain vm2")
-	run(0, deploy)
+	c.exits(t, 0, "node update --availability drain vm2")
+	c.exits(t, 0, deploy)
 	for _, command := range []string{"exec p_site.1 /witness", "run p_site"} {
-		run(0, "service "+command+" file /proc/self/environ", "FORMAT={{ year }}/{{ title }}")
+		c.exits(t, 0, "service "+command+" file /proc/self/environ", "FORMAT={{ year }}/{{ title }}")
 	}
-	run(0, "stack config -c "+dir+"/p/compose.yml", "{{ year }}/{{ title }}")
+	c.exits(t, 0, "stack config -c "+dir+"/p/compose.yml", "{{ year }}/{{ title }}")
 
-	run(0, "node update --availability active vm2")
+	c.exits(t, 0, "node update --availability active vm2")
 	on("vm1", `sed -i 's/: one/: two/; s/one.conf/two.conf/' p/compose.yml`)
-	run(0, deploy+" --dry-run")
-	run(0, deploy, "cannot run there")
-	run(0, "service scale p_site=3")
-	run(0, "rebalance")
+	c.exits(t, 0, deploy+" --dry-run")
+	c.exits(t, 0, deploy, "cannot run there")
+	c.exits(t, 0, "service scale p_site=3")
+	c.exits(t, 0, "rebalance")
 	expectHosts("site", 3, "vm1:3")
 	expectHosts("file", 2, "vm1:2")
 	expectHosts("free", 2, "vm1:1 vm2:1")
 	expectNone(t, c.typed(t, "stack ps p"), "Rejected")
 
 	const drain = "node update --availability drain --wait vm1"
-	run(1, drain, "p_site can run only on vm1", "two.conf; copy it")
-	run(0, "service ps --no-trunc p_file", "waits for node vm1, which has its path")
+	c.exits(t, 1, drain, "p_site can run only on vm1", "two.conf; copy it")
+	c.exits(t, 0, "service ps --no-trunc p_file", "waits for node vm1, which has its path")
 	expectHosts("free", 2, "vm2:2")
-	run(0, "node update --availability active vm1")
+	c.exits(t, 0, "node update --availability active vm1")
 	expectHosts("site", 3, "vm1:3")
-	run(1, drain+" --move-volumes", "two.conf, which vm2 lacks", "was not drained")
+	c.exits(t, 1, drain+" --move-volumes", "two.conf, which vm2 lacks", "was not drained")
 	on("vm2", "touch two.conf")
 	c.untilPrinted(t, "rebalance --dry-run", `p_file.*vm2`)
-	run(0, drain+" --move-volumes")
+	c.exits(t, 0, drain+" --move-volumes")
 	expectHosts("site", 3, "vm2:3")
 	expectHosts("file", 2, "vm2:2")
 
 	on("vm1", "echo edit >data/a; echo edit >made/b")
-	run(0, deploy, "NOT deployed (a)", "NOT deployed (b)")
-	run(0, "node update --availability active vm1", "p_site stays on vm2")
+	c.exits(t, 0, deploy, "NOT deployed (a)", "NOT deployed (b)")
+	c.exits(t, 0, "node update --availability active vm1", "p_site stays on vm2")
 }
