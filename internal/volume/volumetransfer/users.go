@@ -104,8 +104,8 @@ func awaits(snap *cluster.Snapshot, t *cluster.Task, node string) bool {
 	})
 }
 
-// lacksPathsOf reports whether a replica cannot start, because only this node has a path that it bind-mounts. It waits, or
-// is rejected by nodes that are too old to report missing paths.
+// lacksPathsOf reports whether a replica cannot start, because only this node has a path that it bind-mounts.
+// It waits, or is rejected by nodes that are too old to report missing paths.
 func lacksPathsOf(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, node string) bool {
 	if t.Running() || s.Spec.Mode.Replicated == nil {
 		return false
