@@ -97,6 +97,8 @@ type ComposeMount struct {
 type ComposeNetwork struct {
 	ID, Name string
 	Guests   []string
+	// Device is set if the bridge does not have its default name.
+	Device string `json:",omitempty"`
 }
 
 // TakeOverRequest has the steps that free a project's data, ports and network names. It may be repeated.

@@ -120,7 +120,7 @@ func visibleToKey(p api.ComposeProject, stack string, owns func(volume string) b
 	if isOwn {
 		visible.Name = p.Name
 		for _, n := range p.Networks {
-			visible.Networks = append(visible.Networks, api.ComposeNetwork{ID: n.ID, Name: n.Name})
+			visible.Networks = append(visible.Networks, api.ComposeNetwork{ID: n.ID, Name: n.Name, Device: n.Device})
 		}
 	}
 	for _, c := range p.Containers {

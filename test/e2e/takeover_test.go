@@ -73,7 +73,7 @@ func TestTakeOverAndGoBack(t *testing.T) {
 	expectParts(t, p.shell("miniswarm stack deploy --take-over --dry-run"), "Would take over")
 	p.write("b")
 
-	expectParts(t, p.shell("miniswarm stack deploy --take-over"), "stack rm --wait blog", "compose start")
+	expectParts(t, p.shell("miniswarm stack deploy --take-over"), "stack rm --wait blog", "compose.yml start")
 	expectParts(t, p.shell("docker inspect -f '{{.State.Status}} {{.HostConfig.RestartPolicy.Name}}' blog-db-1"),
 		"exited no")
 	p.write("c")
@@ -84,7 +84,7 @@ func TestTakeOverAndGoBack(t *testing.T) {
 	p.write("d")
 
 	out = p.shell("miniswarm stack rm --wait blog; compose start")
-	expectParts(t, out, "run 'docker compose start' in /etc/blog on vm1")
+	expectParts(t, out, "run 'docker compose -f compose.yml start' in /etc/blog on vm1")
 	expectNone(t, out, "starts without", "Warning")
 	p.expectDB("running always")
 	p.write("e")

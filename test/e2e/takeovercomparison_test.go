@@ -16,7 +16,7 @@ services:
   db:
     image: %[1]s:${VERSION:-2}
     init: true
-    environment: {PASSWORD: "${PASSWORD:-development}", LAYOUT: "plain", UNSET: }
+    environment: {PASSWORD: "${PASSWORD:-development}", LAYOUT: "{{ title }}", UNSET: }
     volumes: ["./data/db:/var/lib/db", "./compose.yml:/etc/app/app.yml:ro"]
     tmpfs: [/scratch]
     ports: ["127.0.0.1:8081:8000", "8082:8000/udp", "8000"]

@@ -64,12 +64,12 @@ func TestTheWayBackRestoresNetworksAndDoesNoHarm(t *testing.T) {
     deploy: {update_config: {monitor: 1s}}
 volumes: {rows: {}}
 networks:
-  default: {ipam: {config: [{subnet: 172.16.238.0/24}]}}
+  default: {ipam: {config: [{subnet: 172.16.238.0/24}]}, driver_opts: {com.docker.network.bridge.name: br-blog}}
   back: {internal: true}
 `, c.witness))
 	const describe = `docker network inspect -f '{{.Labels}} {{.Internal}} {{.Driver}}' blog_default blog_back
 docker inspect -f '{{.Id}} {{with .NetworkSettings.Networks.blog_default}}{{.IPAddress}} {{.Aliases}}{{end}}' blog-db-1`
-	p.shell("cp " + file + " .; compose up -d; sed -i 's/, ipv4_address: [0-9.]*//' compose.yml")
+	p.shell("cp " + file + " .; compose up -d")
 	before := p.shell(describe)
 	eventually(t, "the leader knows the project's route", stepTimeout, func() error {
 		out := p.shell("cp compose.yml /etc/other.yml\n" +
@@ -84,7 +84,7 @@ docker inspect -f '{{.Id}} {{with .NetworkSettings.Networks.blog_default}}{{.IPA
 
 	p.startSSHForKeys(t)
 	p.giveKey(t, "ci", "--deploy", "blog")
-	expectParts(t, p.shell("miniswarm --host ssh://ci stack rm --wait blog"), "--force-recreate")
+	expectParts(t, p.shell("miniswarm --host ssh://ci stack rm --wait blog"), "as an administrator")
 	p.expectDB("exited no")
 	expectParts(t, p.shell("miniswarm stack rm --wait blog"), "at the next boot")
 	p.expectDB("exited always")
@@ -93,8 +93,8 @@ docker inspect -f '{{.Id}} {{with .NetworkSettings.Networks.blog_default}}{{.IPA
 
 	expectParts(t, p.shell("miniswarm volume move blog_rows vm2; miniswarm stack rm --wait blog"), "has moved to vm2")
 	p.expectDB("exited no")
-	p.shell("miniswarm volume move blog_rows vm1; miniswarm stack rm --wait blog")
-	p.expectDB("exited always")
+	expectParts(t, p.shell("miniswarm volume move blog_rows vm1; miniswarm stack rm --wait blog"), "on another node")
+	p.expectDB("exited unless-stopped")
 
 	// A client that does not look for Compose brings the stack back, with another image.
 	dockerfile := writeFile(t, "Dockerfile", fmt.Sprintf("FROM %s:1\nCOPY Dockerfile /\n", c.witness))
@@ -103,11 +103,13 @@ docker inspect -f '{{.Id}} {{with .NetworkSettings.Networks.blog_default}}{{.IPA
 		"--constraint node.hostname==vm1 " + c.Registry() + "/newer")
 	p.expectDB("exited no")
 	expectParts(t, p.shell("miniswarm stack rm --wait blog"), "ran db with another image")
-	p.shell("cp " + file + " .; compose up -d")
+	p.shell("compose up -d")
 	p.expectDB("running unless-stopped")
+	expectParts(t, p.shell("! miniswarm service create --name blog_db --label com.docker.stack.namespace=blog "+
+		"--restart-condition none --mount src=blog_rows,dst=/rows "+c.witness+":1\nminiswarm service rm blog_db"),
+		"blog-db-1 of Docker Compose is running on the same data")
 	if after := p.shell(describe); after != before {
 		t.Errorf("got %s, want %s", after, before)
 	}
-	expectParts(t, p.shell("compose stop; sed -i 's/, ipv4_address: [0-9.]*//' compose.yml; ! miniswarm stack deploy"),
-		"add --take-over")
+	expectParts(t, p.shell("compose stop; ! miniswarm stack deploy"), "add --take-over")
 }

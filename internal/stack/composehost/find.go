@@ -116,12 +116,9 @@ func splitList(label string) []string {
 
 // writersOf describes the containers that can write to any of the data, each as a project with only those mounts.
 func (h Host) writersOf(ctx context.Context, data []string, all []container.Summary) ([]api.ComposeProject, error) {
-	writes := func(m container.MountPoint) bool {
-		return takeover.WritesAny(api.ComposeMount{Source: cmp.Or(m.Name, path.Clean(m.Source)), ReadOnly: !m.RW}, data)
-	}
 	var found []api.ComposeProject
 	for _, c := range all {
-		if !slices.ContainsFunc(c.Mounts, writes) {
+		if !writesAny(c.Mounts, data) {
 			continue
 		}
 		w, err := h.describe(ctx, c)
@@ -136,6 +133,14 @@ func (h Host) writersOf(ctx context.Context, data []string, all []container.Summ
 	}
 	return found, nil
 }
+
+func writesAny(mounts []container.MountPoint, data []string) bool {
+	return slices.ContainsFunc(mounts, func(m container.MountPoint) bool {
+		return m.Type != mount.TypeTmpfs && takeover.WritesAny(api.ComposeMount{Source: sourceOf(m), ReadOnly: !m.RW}, data)
+	})
+}
+
+func sourceOf(m container.MountPoint) string { return cmp.Or(m.Name, path.Clean(m.Source)) }
 
 func (h Host) describe(ctx context.Context, c container.Summary) (api.ComposeContainer, error) {
 	have, err := h.Engine.Inspect(ctx, c.ID)
@@ -176,7 +181,7 @@ func (h Host) networksOf(ctx context.Context, project string) (networks []api.Co
 	}
 	all, err := h.Engine.AllContainers(ctx) // a stopped guest could not start again either
 	for _, n := range own {
-		described := api.ComposeNetwork{ID: n.ID, Name: n.Name}
+		described := api.ComposeNetwork{ID: n.ID, Name: n.Name, Device: n.Options["com.docker.network.bridge.name"]}
 		for _, c := range all {
 			isEndedTask := c.Labels[docker.LabelTaskID] != "" && c.State != container.StateRunning
 			if projectOf(c) != project && !isEndedTask && slices.Contains(networkNames(c), n.Name) {

@@ -43,6 +43,8 @@ type recordedContainer struct {
 	StartedAt string
 	// OtherImage names the first different image with which the stack has run the service.
 	OtherImage string
+	// HasMoved is set if the stack was removed while the data was on another node, whose images are unknown here.
+	HasMoved bool
 }
 
 // lock orders the takeover, the way back and the starts of a stack's tasks.

@@ -48,8 +48,13 @@ func (h Host) restoreAll(ctx context.Context, req takeover.RestoreRequest) (resu
 
 // restore performs the steps of the way back. Each may be repeated.
 func (h Host) restore(ctx context.Context, r record, p *api.RestoredProject, req takeover.RestoreRequest) error {
+	for _, c := range p.Containers {
+		if _, node := req.MovedData(c); node != "" {
+			r.Containers[c.ID].HasMoved = true
+		}
+	}
 	if err := cmp.Or(takeover.CheckRestore(p.ComposeProject, req.ReturnRequest), h.checkEnded(ctx, r.Stack)); err != nil {
-		return err
+		return errors.Join(err, h.Records.save(r))
 	}
 	for _, c := range p.Containers {
 		have, err := h.Engine.Inspect(ctx, c.ID)
@@ -62,13 +67,15 @@ func (h Host) restore(ctx context.Context, r record, p *api.RestoredProject, req
 	if err := h.Records.save(r); err != nil {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(r.Networks)) {
+	// The engine could give a fixed subnet to another of the networks.
+	fixedFirst := func(a, b string) int { return len(r.Networks[b].IPAM.Config) - len(r.Networks[a].IPAM.Config) }
+	for _, name := range slices.SortedFunc(maps.Keys(r.Networks), fixedFirst) {
 		if err := h.restoreNetwork(ctx, r, p.ComposeProject, name); err != nil {
 			return fmt.Errorf("restore network %s: %w", name, err)
 		}
 	}
 	for i, c := range p.Containers {
-		policy, warnings := r.Containers[c.ID].safePolicy(c)
+		policy, warnings := r.Containers[c.ID].safePolicy(c, slices.Contains(req.Start, c.ID))
 		if err := h.Engine.SetRestartPolicy(ctx, c.ID, policy); err != nil {
 			return fmt.Errorf("restore the restart policy of container %s: %w", c.Name, err)
 		}
@@ -116,15 +123,19 @@ func (h Host) restoreNetwork(ctx context.Context, r record, p api.ComposeProject
 }
 
 // safePolicy returns the restart policy to restore. An old image must not start by itself on a newer one's data.
-func (was *recordedContainer) safePolicy(c api.ComposeContainer) (_ container.RestartPolicy, warnings []string) {
-	if was.OtherImage == "" || !takeover.WritesData(c) {
+func (was *recordedContainer) safePolicy(c api.ComposeContainer, startsNow bool) (container.RestartPolicy, []string) {
+	mayBeConverted := was.OtherImage != "" || was.HasMoved
+	if !mayBeConverted || !takeover.WritesData(c) {
 		return was.Policy, nil
 	}
-	policy := was.Policy
-	warning := fmt.Sprintf("Warning: the stack ran %s with another image (%s) than container %s has (%s). If that has "+
-		"converted the data, go back with 'up -d --pull always --build' instead of 'start'.",
-		c.Service, was.OtherImage, c.Name, c.Image)
+	policy, how := was.Policy, fmt.Sprintf("with another image (%s)", was.OtherImage)
+	if was.OtherImage == "" {
+		how = "on another node, perhaps with another image"
+	}
+	warning := fmt.Sprintf("Warning: the stack ran %s %s than container %s has (%s). If that has converted the data, "+
+		"give Compose the same version, with 'up -d --pull always --build'.", c.Service, how, c.Name, c.Image)
 	switch {
+	case startsNow:
 	case policy.IsAlways():
 		policy = container.RestartPolicy{Name: container.RestartPolicyUnlessStopped}
 	case policy.IsOnFailure(): // the stop may have left a nonzero exit code

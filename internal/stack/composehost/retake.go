@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -71,8 +72,8 @@ func (h Host) disableRestarts(ctx context.Context, r *record) error {
 	return nil
 }
 
-// BeforeTask is called before a container of a stack starts. It notes a changed image. It also turns restored restart
-// policies off again, because "stack rollback" and "docker stack deploy" do not look for Compose.
+// BeforeTask is called before a container of a stack starts. It notes a changed image. It also keeps a restored
+// container from writing beside it, because "stack rollback" and "docker stack deploy" do not look for Compose.
 func (h Host) BeforeTask(ctx context.Context, stack string, task container.InspectResponse) error {
 	defer h.Records.lock(stack)()
 	for _, r := range h.Records.of(stack) {
@@ -81,9 +82,15 @@ func (h Host) BeforeTask(ctx context.Context, stack string, task container.Inspe
 				return err
 			}
 		}
-		for _, c := range r.Containers {
-			isPredecessor := task.Config.Labels[docker.LabelServiceName] == compose.ServiceName(stack, c.Service)
-			if isPredecessor && c.OtherImage == "" && !h.haveSameFiles(ctx, c.Image, task.Image) {
+		for id, c := range r.Containers {
+			if task.Config.Labels[docker.LabelServiceName] != compose.ServiceName(stack, c.Service) {
+				continue
+			}
+			if old, err := h.Engine.Inspect(ctx, id); err == nil && old.State.Running && writeSameData(old, task) {
+				return fmt.Errorf("container %s of Docker Compose is running on the same data; stop it, or deploy "+
+					"with --take-over", path.Base(old.Name))
+			}
+			if c.OtherImage == "" && !h.haveSameFiles(ctx, c.Image, task.Image) {
 				c.OtherImage, _, _ = strings.Cut(task.Config.Image, "@")
 				_ = h.Records.save(r) // a full disk must not keep the task from starting
 			}
@@ -92,12 +99,18 @@ func (h Host) BeforeTask(ctx context.Context, stack string, task container.Inspe
 	return nil
 }
 
+func writeSameData(a, b container.InspectResponse) bool {
+	return slices.ContainsFunc(b.Mounts, func(m container.MountPoint) bool {
+		return m.RW && writesAny(a.Mounts, []string{sourceOf(m)})
+	})
+}
+
 // haveSameFiles compares layers, because Compose's labels give the same build another id.
 func (h Host) haveSameFiles(ctx context.Context, image, other string) bool {
 	if image == other {
 		return true
 	}
-	layers, err := h.Engine.ImageLayers(ctx, image)
-	otherLayers, otherErr := h.Engine.ImageLayers(ctx, other)
-	return err == nil && otherErr == nil && slices.Equal(layers, otherLayers)
+	a, err := h.Engine.InspectImage(ctx, image)
+	b, otherErr := h.Engine.InspectImage(ctx, other)
+	return err == nil && otherErr == nil && slices.Equal(a.RootFS.Layers, b.RootFS.Layers)
 }

@@ -45,7 +45,7 @@ func FinishRemoval(ctx context.Context, cl client.APIClient, stack string) (retu
 		found, _ := daemonclient.FindCompose(ctx, cl, stack, api.ComposeQuery{Names: []string{stack}}) // only for advice
 		for _, p := range found.Projects {
 			if len(p.Containers) > 0 && len(runningContainers(p)) == 0 {
-				lines = append(lines, takeover.HowToRecreate(p))
+				lines = append(lines, takeover.HowToRecreate(stack, p))
 			}
 		}
 	}

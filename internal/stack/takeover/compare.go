@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/template"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -57,7 +58,13 @@ func (d *decider) differs(s Service, format string, args ...any) {
 // config applies the service's settings to an image's, as Docker Engine does.
 func (s Service) config(image api.ComposeConfig) api.ComposeConfig {
 	out, c := image, s.TaskTemplate.ContainerSpec
-	out.Env = slices.Concat(image.Env, c.Env)
+	out.Env = slices.Clone(image.Env)
+	for _, variable := range c.Env {
+		if text, isLiteral := template.Literal(variable); isLiteral {
+			variable = text
+		}
+		out.Env = append(out.Env, variable)
+	}
 	if len(c.Command) > 0 {
 		out.Entrypoint, out.Cmd = c.Command, nil
 	}

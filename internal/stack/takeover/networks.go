@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,7 +35,7 @@ func (d *decider) planNetworks(p api.ComposeProject) {
 func (p Plan) FreedBridges() api.FreedBridges {
 	freed := api.FreedBridges{NodeID: p.Steps.NodeID}
 	for _, n := range p.Removed {
-		freed.Devices = append(freed.Devices, fmt.Sprintf("br-%.12s", n.ID))
+		freed.Devices = append(freed.Devices, cmp.Or(n.Device, fmt.Sprintf("br-%.12s", n.ID)))
 	}
 	return freed
 }

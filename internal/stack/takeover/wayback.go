@@ -18,7 +18,8 @@ func WayBack(stack string, p api.ComposeProject) string {
 
 // HowToStart says what to do with a project that was restored.
 func HowToStart(p api.ComposeProject) string {
-	text := fmt.Sprintf("To go back to Docker Compose, run %s.", composeCommand(p, "start"))
+	text := fmt.Sprintf("To go back to Docker Compose, run %s, with any --profile that you use.",
+		composeCommand(p, "start"))
 	if slices.ContainsFunc(p.Containers, func(c api.ComposeContainer) bool { return c.StartsAtBoot }) {
 		text += " Its containers with 'restart: always' also start at the next boot, unless you remove them or " +
 			"deploy the stack again."
@@ -26,10 +27,11 @@ func HowToStart(p api.ComposeProject) string {
 	return text
 }
 
-// HowToRecreate says what to do with a project that was not restored, as after a takeover by 0.8.
-func HowToRecreate(p api.ComposeProject) string {
-	return fmt.Sprintf("To go back to Docker Compose, run %s, with the flags that you usually give Compose. "+
-		"If volumes have moved, move them back first.", composeCommand(p, "up -d --force-recreate"))
+// HowToRecreate says what to do with a project that was not restored.
+func HowToRecreate(stack string, p api.ComposeProject) string {
+	return fmt.Sprintf("%s was not restored. To go back to it, run 'miniswarm stack rm --wait %s' again, as an "+
+		"administrator. After a takeover by 0.8, move any moved volumes back, and run %s instead, which deletes what "+
+		"the containers wrote outside their mounts.", Title(p), stack, composeCommand(p, "up -d --force-recreate"))
 }
 
 // composeCommand quotes a command for the project, and says where to run it. It names even a default file, because
@@ -53,15 +55,25 @@ func CheckRestore(p api.ComposeProject, req ReturnRequest) error {
 			if m.Lent {
 				return fmt.Errorf("the anonymous volume %s of %s has not been returned yet", m.Target, c.Service)
 			}
-			for _, volume := range volumesWith(req.Stack, m) {
-				if node := req.Moved[volume]; node != "" {
-					return fmt.Errorf("the data of %s has moved to %s; move volume %s back with 'miniswarm volume move'",
-						c.Service, node, volume)
-				}
-			}
+		}
+		if volume, node := req.MovedData(c); node != "" {
+			return fmt.Errorf("the data of %s has moved to %s; move volume %s back with 'miniswarm volume move'",
+				c.Service, node, volume)
 		}
 	}
 	return nil
+}
+
+// MovedData returns a volume of the container that is on another node now, if there is one.
+func (req ReturnRequest) MovedData(c api.ComposeContainer) (volume, node string) {
+	for _, m := range c.Mounts {
+		for _, volume := range volumesWith(req.Stack, m) {
+			if node := req.Moved[volume]; node != "" {
+				return volume, node
+			}
+		}
+	}
+	return "", ""
 }
 
 // volumesWith returns the names under which the cluster may have moved a mount's data.

@@ -40,14 +40,6 @@ func (e CopyEngine) Reconnect(ctx context.Context, name, id string, endpoint net
 	return e.do(ctx, func(cli *client.Client) error { return cli.NetworkConnect(ctx, name, id, &endpoint) })
 }
 
-// ImageLayers returns the digests of an image's layers.
-func (e CopyEngine) ImageLayers(ctx context.Context, id string) ([]string, error) {
-	return call(ctx, e.Adapter, func(cli *client.Client) ([]string, error) {
-		image, err := cli.ImageInspect(ctx, id)
-		return image.RootFS.Layers, err
-	})
-}
-
 // ImageDigests returns the references by which registries know an image, as REPOSITORY@DIGEST.
 func (e CopyEngine) ImageDigests(ctx context.Context, id string) ([]string, error) {
 	found, err := e.InspectImage(ctx, id)
