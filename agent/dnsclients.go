@@ -90,7 +90,8 @@ func mergeAttachments(tasks []*cluster.Task) *cluster.Task {
 
 // addClient adds the container of a task under each of its addresses.
 func addClient(all map[netip.Addr]names.Client, t *cluster.Task) {
-	c := names.Client{Confined: true, Stack: t.ServiceAnnotations.Labels[stacklabel.Key]}
+	c := names.Client{Stack: t.ServiceAnnotations.Labels[stacklabel.Key]}
+	c.Confined = !cluster.HasNodeNetworks(t.Spec.ContainerSpec)
 	var addrs []netip.Addr
 	for _, a := range t.NetworksAttachments {
 		c.Confined = c.Confined && a.Network.Spec.Internal

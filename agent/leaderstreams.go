@@ -124,6 +124,7 @@ func (a *Agent) streamHandler() http.Handler {
 	if a.worker.compose != nil {
 		a.worker.compose.AddRoutes(mux)
 	}
+	mux.HandleFunc("GET /node-networks", a.serveNodeNetworks)
 	mux.HandleFunc("GET /image", a.serveImageQuery)
 	mux.Handle("POST "+hiddenfiles.Path, hiddenfiles.Handler(a.cfg.VolumeList))
 	mux.Handle("POST /image-volumes", serveImageVolumes(a.cfg.VolumeCopies))

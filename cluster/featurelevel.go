@@ -78,6 +78,7 @@ var specFeatures = []struct {
 	{FeatureDomains, func(p specParts) bool { return HasDomain(p.labels) }},
 	{FeatureDiscover, func(p specParts) bool { return OnlyDiscovers(p.task.ContainerSpec) }},
 	{FeatureHostPID, func(p specParts) bool { return HasHostPID(p.task.ContainerSpec) }},
+	{FeatureNodeNetworks, func(p specParts) bool { return HasNodeNetworks(p.task.ContainerSpec) }},
 	{FeatureImages, func(p specParts) bool { return len(KeptImages(p.task)) > 0 }},
 	{FeatureProjectMounts, func(p specParts) bool {
 		return p.task.ContainerSpec != nil && slices.ContainsFunc(p.task.ContainerSpec.Mounts, IsProjectMount)

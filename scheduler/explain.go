@@ -174,7 +174,7 @@ func (d *requirements) filterResults(a *Accounts, nd *node) []FilterResult {
 		add(r.pluginResult(nd.obj))
 	}
 	if len(r.constraints) > 0 {
-		add(r.constraintResult(nd.obj))
+		add(r.constraintResult(nd.obj, d.spec))
 	}
 	if len(r.platforms) > 0 {
 		add(r.platformResult(nd.obj))

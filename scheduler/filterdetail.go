@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 )
 
 // The functions in this file repeat the filters of filter.go and say why a node passes or fails. A test checks that the
@@ -62,12 +63,15 @@ func (r *rules) pluginResult(n *cluster.Node) (Filter, bool, string) {
 	return FilterPlugin, true, "has " + strings.Join(found, ", ")
 }
 
-func (r *rules) constraintResult(n *cluster.Node) (Filter, bool, string) {
+func (r *rules) constraintResult(n *cluster.Node, spec *swarm.TaskSpec) (Filter, bool, string) {
 	var unmet, met []string
 	for _, c := range r.constraints {
-		if c.Matches(n) {
+		switch {
+		case c.Matches(n):
 			met = append(met, c.String())
-		} else {
+		case c.Equal && c.Value == nodenetwork.NodeOf(spec):
+			unmet = append(unmet, fmt.Sprintf("the service needs the %s of node %s", nodenetwork.Of(spec), c.Value))
+		default:
 			unmet = append(unmet, c.explain(n))
 		}
 	}

@@ -18,6 +18,7 @@ type requirements struct {
 	serviceID string
 	service   *taskCounts // nil if it has no active task
 	eligible  *eligibleNodes
+	spec      *swarm.TaskSpec // for explanations
 
 	pack          bool // nodes are ranked by the strategy Pack
 	resources     bool // the task reserves something
@@ -34,7 +35,7 @@ type requirements struct {
 
 func (a *Accounts) requirementsOf(t *cluster.Task) *requirements {
 	d := &requirements{
-		serviceID: t.ServiceID, service: a.services[t.ServiceID], eligible: a.eligibleFor(t),
+		serviceID: t.ServiceID, service: a.services[t.ServiceID], eligible: a.eligibleFor(t), spec: &t.Spec,
 		holder: portHolder{service: t.ServiceAnnotations.Name}, pack: a.strategy.Packs(t),
 	}
 	d.key = pendingKey{versionOf(t), d.eligible.key}

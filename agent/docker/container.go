@@ -375,6 +375,9 @@ func containerPort(p swarm.PortConfig) nat.Port {
 func connect(c *Container, t *cluster.Task, n Node, networks map[string]string) error {
 	for _, a := range t.NetworksAttachments {
 		if name, ok := bridges.Predefined(a.Network); ok {
+			if cluster.HasNodeNetworks(t.Spec.ContainerSpec) {
+				return fmt.Errorf("a service on the network %s can join no other network; remove one of them", name)
+			}
 			// As in Swarm, the task is on this network and on no other.
 			c.Host.NetworkMode = container.NetworkMode(name)
 			c.Networks = nil
@@ -409,13 +412,14 @@ func connect(c *Container, t *cluster.Task, n Node, networks map[string]string) 
 		}
 		c.Networks = append(c.Networks, Connection{Network: name, Endpoint: e})
 	}
+	attachments := slices.Concat(t.NetworksAttachments, joinNodeNetworks(c, t))
 	if len(c.Networks) > 0 {
 		c.Host.NetworkMode = container.NetworkMode(c.Networks[0].Network)
 	}
 	if len(c.Networks) > 1 {
 		relaxSourceCheck(c)
 	}
-	orderInterfaces(c, t.NetworksAttachments)
+	orderInterfaces(c, attachments)
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/network/resolvconf"
 )
 
@@ -43,7 +44,7 @@ func (c *Controller) adaptDNS(want *Container, n Node) {
 // engineForwardsDNS reports whether the engine's resolver forwards the container's queries. Some versions do not if all
 // its networks are internal.
 func (c *Controller) engineForwardsDNS(n Node) bool {
-	if !onlyInternal(c.task.NetworksAttachments) {
+	if !onlyInternal(c.task.NetworksAttachments) || cluster.HasNodeNetworks(c.task.Spec.ContainerSpec) {
 		return true
 	}
 	return !resolvconf.HidesInternalNames(n.Description.Engine.EngineVersion)

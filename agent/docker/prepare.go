@@ -29,6 +29,9 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	if err := c.checkVolumesAreFree(ctx, node); err != nil {
 		return err
 	}
+	if err := c.checkNodeNetworks(ctx, node); err != nil {
+		return err
+	}
 	for _, n := range networksOf(c.task.NetworksAttachments) {
 		if bridges.IsLocal(n) {
 			name, err := bridges.MakeLocal(ctx, c.rt.Networks, n)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 )
 
 // noContainer is the target of links that lead nowhere. A container's name cannot begin with a hyphen.
@@ -20,7 +21,8 @@ func (c *Controller) forwardServiceNames(want *Container, n Node, networks map[s
 	if !n.Resolver.IsValid() || c.rt.ServiceNames == nil {
 		return
 	}
-	var names []string
+	membership := nodenetwork.Of(&c.task.Spec)
+	names := membership.Peers
 	for _, a := range c.task.NetworksAttachments {
 		for _, name := range c.rt.ServiceNames(a.Network.ID) {
 			names = append(names, name, strings.ToLower(name)) // links are case-sensitive
@@ -30,17 +32,25 @@ func (c *Controller) forwardServiceNames(want *Container, n Node, networks map[s
 	names = slices.DeleteFunc(names, func(name string) bool { return name == "" || strings.Contains(name, ":") })
 	slices.Sort(names)
 	names = slices.Compact(names)
-	for _, a := range c.task.NetworksAttachments {
-		i := slices.IndexFunc(want.Networks, func(to Connection) bool { return to.Network == networks[a.Network.ID] })
-		if i < 0 || bridges.IsLocal(a.Network) {
-			continue
+	forwardOn := func(network string, isIngress bool) {
+		i := slices.IndexFunc(want.Networks, func(to Connection) bool { return to.Network == network })
+		if i < 0 {
+			return
 		}
 		endpoint := &want.Networks[i].Endpoint
 		for _, name := range names {
 			// The container's own name stays its own address, also for programs that do not read /etc/hosts.
-			if isIngress(a) || !strings.EqualFold(name, want.Config.Hostname) {
+			if isIngress || !strings.EqualFold(name, want.Config.Hostname) {
 				endpoint.Links = append(endpoint.Links, noContainer+":"+name)
 			}
 		}
+	}
+	for _, a := range c.task.NetworksAttachments {
+		if !bridges.IsLocal(a.Network) {
+			forwardOn(networks[a.Network.ID], isIngress(a))
+		}
+	}
+	for _, network := range membership.Names() { // another project there may have a "db" too
+		forwardOn(network, false)
 	}
 }

@@ -14,6 +14,8 @@ type SourcesRequest struct {
 	Paths, Volumes []string
 	// Measure and Digest are as in a [PathQuery].
 	Measure, Digest []string `json:",omitempty"`
+	// Networks asks for the nodes' own networks.
+	Networks bool `json:",omitempty"`
 	// Images has ids of images that the cluster should keep.
 	Images []string
 	// Constraints has the placement constraints of each service, by its name.
@@ -57,6 +59,9 @@ type NodeSources struct {
 	Kinds map[string]PathKind `json:",omitempty"`
 	// Facts has more about them, from feature level 7.
 	Facts map[string]PathFacts `json:",omitempty"`
+	// Networks has the drivers of its engine's own networks, by name. It is nil if the node is unreachable or too old,
+	// and for deploy keys.
+	Networks map[string]string `json:",omitzero"`
 	// Volumes are from its last report.
 	Volumes []string `json:",omitempty"`
 	// Obstacles says for each of the node's Volumes why the seed cannot be applied, "" if it can. Older nodes omit this

@@ -415,7 +415,7 @@ func (e *Engine) Networks(ctx context.Context, label, value string) ([]network.I
 	var out []network.Inspect
 	for _, n := range e.networks {
 		has, ok := n.Labels[label]
-		if !ok {
+		if !ok && label != "" {
 			continue
 		}
 		if value == "" || has == value {

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 	"github.com/miniswarm/miniswarm/internal/service/members"
@@ -87,6 +88,9 @@ func validateLabels(spec swarm.ServiceSpec) error {
 		settings.Validate(settings.Container, spec.TaskTemplate.ContainerSpec.Labels))
 	if err != nil {
 		return apierror.InvalidSetting.Mark(httpapi.InvalidArgumentf("%v", err))
+	}
+	if _, err := nodenetwork.Parse(spec.TaskTemplate.ContainerSpec); err != nil {
+		return httpapi.InvalidArgumentf("%v", err)
 	}
 	// The label is meant to keep a service from the cluster's API, and would not.
 	if spec.TaskTemplate.ContainerSpec.Labels[cluster.LabelSocket] == "" && spec.Labels[cluster.LabelSocket] != "" {

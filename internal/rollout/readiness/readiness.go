@@ -81,7 +81,8 @@ func isOfUpdate(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) b
 // only those from outside count.
 func hasBaseline(t *cluster.Task) bool {
 	isPublished := t.NeedsIngress() || t.Endpoint != nil && len(t.Endpoint.Spec.Ports) > 0
-	isUncheckedBackend := len(t.NetworksAttachments) > 0 && !outcome.HasHealthCheck(&t.Spec)
+	hasNetwork := len(t.NetworksAttachments) > 0 || cluster.HasNodeNetworks(t.Spec.ContainerSpec)
+	isUncheckedBackend := hasNetwork && !outcome.HasHealthCheck(&t.Spec)
 	return t.JobIteration == nil && (isPublished || isUncheckedBackend)
 }
 

@@ -23,6 +23,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -156,6 +157,9 @@ func pinOf(spec *swarm.ServiceSpec, m mount.Mount) string {
 	}
 	var pins []string
 	for _, constraint := range placement.Constraints {
+		if nodenetwork.IsPin(&spec.TaskTemplate, constraint) {
+			continue // it does not separate the data from that of other services
+		}
 		constraint = strings.ToLower(strings.ReplaceAll(constraint, " ", ""))
 		key, _, isEqual := strings.Cut(constraint, "==")
 		if isEqual && (key == "node.hostname" || key == "node.id" || strings.HasPrefix(key, "node.labels.")) {

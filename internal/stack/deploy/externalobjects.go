@@ -41,22 +41,16 @@ func (d *deployment) readExternalObjects(ctx context.Context) error {
 	return d.readObjects(ctx, d.externalObjects())
 }
 
-// checkExternalObjects refuses those that the cluster does not have.
+// checkExternalObjects refuses those that do not exist.
 func (p *planner) checkExternalObjects() {
+	p.checkNodeNetworks()
 	for _, o := range p.externalObjects() {
-		var text string
-		switch stored, exists := p.objects[o]; {
-		case !exists:
-			text = fmt.Sprintf("does not exist; create it with 'miniswarm %s create'", o.kind)
-		case stored.isLocal:
-			text = fmt.Sprintf("exists on this node only, so services cannot use it; replace it: "+
-				"'miniswarm network rm %s', then 'miniswarm network create -d overlay --attachable %[1]s'", o.name)
-		default:
+		if _, exists := p.objects[o]; exists || o.kind == "network" {
 			continue
 		}
 		section := o.kind + "s"
 		key := p.stack.KeyOf(p.name, section, o.name)
-		p.refuse(fmt.Errorf("%s: %s.%s: the external %s %s %s",
-			p.stack.Position(section, key), section, key, o.kind, o.name, text))
+		p.refuse(fmt.Errorf("%s: %s.%s: the external %s %s does not exist; create it with 'miniswarm %[4]s create'",
+			p.stack.Position(section, key), section, key, o.kind, o.name))
 	}
 }

@@ -47,6 +47,8 @@ type facts struct {
 	writtenData map[string]writtenData
 	// networks are those of the cluster and of the manager's engine.
 	networks []network.Summary
+	// networkNodes has the nodes with their own networks, if the cluster lacks an external one.
+	networkNodes []api.NodeSources
 	// objects has the secrets, configs and external networks that the files name, if they exist.
 	objects        map[objectName]storedObject
 	missingVolumes []missingMount

@@ -57,7 +57,8 @@ func (d *deployment) gather(ctx context.Context) error {
 	defer cancel()
 	awaitCompose := d.findCompose(ctx)
 	for _, step := range []func(context.Context) error{
-		d.readFeatures, d.readNetworks, d.readExternalObjects, d.readExternalVolumes, d.readHostPIDTasks,
+		d.readFeatures, d.readNetworks, d.readExternalObjects, d.readNodeNetworks,
+		d.readExternalVolumes, d.readHostPIDTasks,
 		d.prefetchDigests, awaitCompose, d.refusal,
 		d.placeFiles, d.buildImages, d.findPushed, d.checkWithLeader, d.checkImages, d.refusal,
 	} {

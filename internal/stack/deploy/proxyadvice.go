@@ -73,6 +73,7 @@ func (d *deployment) countNodes(ctx context.Context) {
 // backendAdvice returns the advice for a service that only a proxy on its node finds, and the key that shows this.
 func backendAdvice(spec swarm.ServiceSpec) (key, text string) {
 	switch c := spec.TaskTemplate.ContainerSpec; {
+	case cluster.HasNodeNetworks(c): // it stays on the node of the proxy's network
 	case enablesTraefik(c.Labels) && !hasLabel(spec.Labels, traefikLabel):
 		return "labels", traefikAdvice
 	case hasLabel(c.Labels, caddyLabel) && !hasLabel(spec.Labels, caddyLabel):

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -115,7 +116,9 @@ func isForCluster(spec *swarm.ServiceSpec, generated string) bool {
 // hasWrittenPlacement reports whether a spec has placement rules other than the generated constraint.
 func hasWrittenPlacement(spec *swarm.ServiceSpec, generated string) bool {
 	p := placementOf(spec)
-	isWritten := func(constraint string) bool { return constraint != generated }
+	isWritten := func(constraint string) bool {
+		return constraint != generated && !nodenetwork.IsPin(&spec.TaskTemplate, constraint)
+	}
 	return slices.ContainsFunc(p.Constraints, isWritten) || len(p.Preferences) > 0 || p.MaxReplicas > 0
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
@@ -134,11 +135,12 @@ func howToKeep(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
 // NodeWarnings returns what a person must know about volumes before a node gets a new spec, or is removed if spec is
 // nil. For a node that is drained, it names the stranded replicas also if the node was drained before.
 func NodeWarnings(snap *cluster.Snapshot, n *cluster.Node, spec *swarm.NodeSpec) (warnings []string) {
+	stranded := nodenetwork.Stranded(snap, n.ID, nodeName(snap, n.ID))
 	if spec == nil {
-		return append(removalWarnings(snap, n), fewOf(pathWarnings(snap, n.ID))...)
+		return slices.Concat(removalWarnings(snap, n), fewOf(pathWarnings(snap, n.ID)), fewOf(stranded))
 	}
 	if spec.Availability == swarm.NodeAvailabilityDrain {
-		warnings = append(pathWarnings(snap, n.ID), failingOver(snap, n)...)
+		warnings = slices.Concat(pathWarnings(snap, n.ID), failingOver(snap, n), stranded)
 	}
 	next := *n
 	next.Spec, next.Role = *spec, spec.Role

@@ -1,6 +1,7 @@
 package volumetransfer
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -9,6 +10,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -178,6 +181,10 @@ func misfit(
 		if u.pinnedBy != "" {
 			return u.name(), "its placement group stays with the directory " + u.pinnedBy +
 				" (to make it movable, upgrade all nodes and deploy the stack again)"
+		}
+		if home := nodenetwork.NodeOf(&t.Spec); home != "" && home != node {
+			return u.name(), fmt.Sprintf("it needs the %s of %s (%s)",
+				nodenetwork.Of(&t.Spec), nodename.In(snap, home), nodenetwork.HowToFree)
 		}
 		there := append(volumesOf(snap, &t, node), u.ofGroup...)
 		if slices.ContainsFunc(u.volumes, func(name string) bool { return !slices.Contains(there, name) }) {

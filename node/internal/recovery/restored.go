@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/backup/contents"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
@@ -149,10 +150,17 @@ func obstacles(snap *cluster.Snapshot, s *cluster.Service, n *cluster.Node, lack
 		}
 		hint := fmt.Sprintf("make this node meet it, or run 'miniswarm service update --constraint-rm %q %s'", text,
 			s.Spec.Name)
+		why := "no node meets its constraint " + text
+		if task := &s.Spec.TaskTemplate; nodenetwork.IsPin(task, text) {
+			m := nodenetwork.Of(task)
+			why = fmt.Sprintf("it needs the %s of its old node", m)
+			hint = "run 'docker network create " + strings.Join(m.Names(), "; docker network create ") +
+				"' on this node, and deploy the stack again"
+		}
 		if lacksData {
 			hint = "import its data before you change that, or it starts without"
 		}
-		whys = append(whys, fmt.Sprintf("no node meets its constraint %s; %s", text, hint))
+		whys = append(whys, why+"; "+hint)
 	}
 	if unfit := scheduler.UnfitPlatforms(snap, *p); len(unfit) > 0 {
 		whys = append(whys, "its image is not built for "+strings.Join(unfit, ", "))

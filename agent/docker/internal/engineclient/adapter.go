@@ -359,7 +359,9 @@ func (a *Adapter) follow(ctx context.Context, f filters.Args, opened func(), eac
 // Networks implements Engine.
 func (a *Adapter) Networks(ctx context.Context, label, value string) ([]network.Inspect, error) {
 	filter := labelFilter(label, value)
-	if value == "" {
+	if label == "" {
+		filter = filters.NewArgs()
+	} else if value == "" {
 		filter = filters.NewArgs(filters.Arg("label", label))
 	}
 	return call(ctx, a, func(cli *client.Client) ([]network.Inspect, error) {

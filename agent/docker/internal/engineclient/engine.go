@@ -67,7 +67,7 @@ type Engine interface {
 	Disconnect(ctx context.Context, network, containerID string) error
 
 	// Networks returns the networks with label=value. If value is "", it returns those that have the label with any
-	// value.
+	// value. If label is "" too, it returns all.
 	Networks(ctx context.Context, label, value string) ([]network.Inspect, error)
 	// CreateNetwork creates a network. It returns ErrConflict if the name is in use.
 	CreateNetwork(ctx context.Context, name string, o network.CreateOptions) (id string, err error)

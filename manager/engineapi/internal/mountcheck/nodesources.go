@@ -76,6 +76,9 @@ func Locate(
 				}
 				out.Missing, out.Silent = missing, err != nil
 			}
+			if req.Networks && !caller.IsKey(ctx) { // after an error, they are unknown
+				out.Networks, _ = nodecall.Ask[map[string]string](ctx, dial, n.ID, http.MethodGet, "/node-networks", nil)
+			}
 			if len(req.Seeds) > 0 && len(out.Volumes) > 0 {
 				checkEdits(ctx, dial, n, req, out)
 			}

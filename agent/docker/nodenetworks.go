@@ -1,0 +1,108 @@
+package docker
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/go-connections/nat"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
+)
+
+// This file connects a container to its node's own bridges (see package nodenetwork), where it has to look like the
+// one that Compose would create.
+
+// NodeNetworks returns, by name, the drivers of the networks that users have created in the engine.
+func NodeNetworks(ctx context.Context, e Engine) (map[string]string, error) {
+	list, err := e.Networks(ctx, "", "")
+	if err != nil {
+		return nil, fmt.Errorf("list Docker Engine's networks: %w", err)
+	}
+	drivers := make(map[string]string)
+	for _, n := range list {
+		if n.Labels[LabelNetworkID] == "" && n.Name != network.NetworkBridge {
+			drivers[n.Name] = n.Driver
+		}
+	}
+	return drivers, nil
+}
+
+// checkNodeNetworks does not create a missing network, because its subnet and options are unknown.
+func (c *Controller) checkNodeNetworks(ctx context.Context, n Node) error {
+	m, err := nodenetwork.Parse(c.task.Spec.ContainerSpec)
+	if err != nil || len(m.Networks) == 0 {
+		return err
+	}
+	drivers, err := NodeNetworks(ctx, c.rt.Engine)
+	if err != nil {
+		return err
+	}
+	for _, name := range m.Names() {
+		if drivers[name] != network.NetworkBridge {
+			return fmt.Errorf("%s has no bridge network %s; run 'docker network create %[2]s' there, or deploy the "+
+				"stack again if an overlay network has replaced it", n.Description.Hostname, name)
+		}
+	}
+	return nil
+}
+
+// joinNodeNetworks appends the connections to node networks. For each, it returns an attachment to a local network.
+func joinNodeNetworks(c *Container, t *cluster.Task) (attachments []swarm.NetworkAttachment) {
+	m := nodenetwork.Of(&t.Spec)
+	if len(m.Networks) == 0 {
+		return nil
+	}
+	local := swarm.NetworkSpec{Scope: "swarm", DriverConfiguration: &swarm.Driver{Name: network.NetworkBridge}}
+	for _, n := range m.Networks {
+		endpoint := network.EndpointSettings{DriverOpts: n.DriverOpts}
+		if t.OneOff == nil {
+			containerName := fmt.Sprintf("%s-%s-%d", m.Project, m.Service, max(t.Slot, 1))
+			endpoint.Aliases = append(n.Aliases, containerName, t.ServiceAnnotations.Name)
+		}
+		c.Networks = append(c.Networks, Connection{Network: n.Target, Endpoint: endpoint})
+		attachments = append(attachments, swarm.NetworkAttachment{Network: swarm.Network{Spec: local}})
+	}
+	labelForProxies(c.Config.Labels, t, m)
+	exposeForProxies(c, t, m)
+	return attachments
+}
+
+// labelForProxies adds what Traefik's Docker provider needs to treat the container as it did Compose's.
+func labelForProxies(labels map[string]string, t *cluster.Task, m nodenetwork.Membership) {
+	if t.OneOff != nil {
+		labels["traefik.enable"] = "false" // it would get a share of the service's requests
+		return
+	}
+	// Without these, each container is a service of its own, and Traefik drops a router that two of them define.
+	// Compose itself ignores containers that lack its other labels.
+	labels["com.docker.compose.project"], labels["com.docker.compose.service"] = m.Project, m.Service
+
+	const networkLabel = "traefik.docker.network"
+	isChoice := func(label string) bool { return strings.EqualFold(label, networkLabel) }
+	hasOneNetwork := len(m.Networks)+len(t.Spec.Networks) == 1
+	if hasOneNetwork && !slices.ContainsFunc(slices.Collect(maps.Keys(labels)), isChoice) {
+		labels[networkLabel] = m.Networks[0].Target // Traefik might pick the ingress network
+	}
+}
+
+// exposeForProxies exposes the ports that Compose would, because proxies choose among them.
+func exposeForProxies(c *Container, t *cluster.Task, m nodenetwork.Membership) {
+	needsOnlyPort := func(d cluster.Domain) bool { return d.Port == 0 }
+	if slices.ContainsFunc(domain.InLabels(t.ServiceAnnotations.Labels), needsOnlyPort) {
+		return
+	}
+	c.Config.ExposedPorts = nat.PortSet{}
+	for _, p := range endpointPorts(t) {
+		c.Config.ExposedPorts[containerPort(p)] = struct{}{}
+	}
+	for _, port := range m.Expose {
+		c.Config.ExposedPorts[nat.Port(fmt.Sprintf("%d/tcp", port))] = struct{}{}
+	}
+}

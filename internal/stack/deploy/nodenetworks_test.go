@@ -1,0 +1,58 @@
+package deploy
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
+)
+
+func TestNodeOfBridgeNetwork(t *testing.T) {
+	type networks = map[string]string
+	has, lacks := networks{"proxy": "bridge"}, networks{}
+	m := nodenetwork.Membership{Networks: []swarm.NetworkAttachmentConfig{{Target: "proxy"}}}
+	for name, c := range map[string]struct {
+		vm1, vm2             networks // nil if the node does not respond
+		home, excluded, want string
+	}{
+		"one":                  {vm1: lacks, vm2: has, want: "runs on vm2"},
+		"other node down":      {vm2: has, want: "runs on vm2"},
+		"several":              {vm1: has, vm2: has, want: "node.hostname==vm1"},
+		"settled":              {vm1: has, vm2: has, excluded: "vm1", want: "runs on vm2"},
+		"excluded":             {vm1: has, vm2: lacks, excluded: "vm1", want: "is a bridge on vm1"},
+		"unchecked":            {vm1: lacks, want: "older than 0.9: vm2"},
+		"macvlan":              {vm1: networks{"proxy": "macvlan"}, want: "driver macvlan on vm1"},
+		"stays":                {vm1: has, vm2: has, home: "vm2", want: "runs on vm2"},
+		"home down":            {vm1: has, home: "vm2", want: "runs on vm2"},
+		"pruned":               {vm1: has, vm2: lacks, home: "vm2", want: "does not exist on vm2"},
+		"home removed":         {vm1: has, vm2: lacks, home: "vm3", want: "runs on vm1"},
+		"moved by constraints": {vm1: has, vm2: has, home: "vm2", excluded: "vm2", want: "runs on vm1"},
+	} {
+		f := &facts{networkNodes: []api.NodeSources{
+			{ID: "vm1", Name: "vm1", Networks: c.vm1}, {ID: "vm2", Name: "vm2", Networks: c.vm2},
+		}}
+		for i, n := range f.networkNodes {
+			if n.ID != c.excluded {
+				f.networkNodes[i].Services = []string{"web"}
+			}
+		}
+		if c.home != "" {
+			f.deployed = map[string]swarm.Service{"web": {Spec: swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{
+				ContainerSpec: &swarm.ContainerSpec{Labels: map[string]string{cluster.LabelNodeNetworks: m.Label()}},
+				Placement:     &swarm.Placement{Constraints: []string{nodenetwork.Pin(c.home)}},
+			}}}}
+		}
+		node, _, err := f.networkNode("web", m)
+		got := "runs on " + node.Name
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
