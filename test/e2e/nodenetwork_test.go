@@ -31,7 +31,7 @@ volumes: {rows: {}}
 `
 
 func TestNodeNetwork(t *testing.T) {
-	c := ownCluster(t, "bridge", lab.Options{Nodes: 2, Managers: 1, Cluster: true})
+	c := ownCluster(t, "bridge", lab.Options{Nodes: 2, Managers: 1, Cluster: true, DiskMiB: 4 << 10})
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
 	dir := filepath.Dir(writeFile(t, "compose.yml", fmt.Sprintf(bridgeStack, c.witness)))
 	prelude := fmt.Sprintf(`exec 2>&1; cd %s; miniswarm() { %s "$@"; }
