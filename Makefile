@@ -206,6 +206,7 @@ bench: ## Run the benchmarks of docs/explanation/benchmarks.md and of the packag
 	bin/benchmarks freeze
 	bin/benchmarks deploy
 	$(ON_ENGINE) bin/benchmarks replace
+	$(ON_ENGINE) bin/benchmarks takeover
 	$(ON_ENGINE) bin/benchmarks anonymous
 	bin/benchmarks idle
 	bin/benchmarks volumes

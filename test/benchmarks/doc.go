@@ -10,6 +10,7 @@
 //	go run ./test/benchmarks freeze               downtime when a worker freezes or fails, beside Docker Swarm (root)
 //	go run ./test/benchmarks deploy               stacks and images, beside Docker Swarm and a registry (root)
 //	go run ./test/benchmarks replace              a client's wait for an only replica, beside Docker Compose (root)
+//	go run ./test/benchmarks takeover             the downtime of a takeover, beside Docker Compose (root)
 //	go run ./test/benchmarks anonymous            a restart with many files in an anonymous and a named volume (root)
 //	go run ./test/benchmarks idle                 the resource usage of idle daemons (root)
 //	go run ./test/benchmarks volumes              moving a volume, beside rsync (root)

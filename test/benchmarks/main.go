@@ -32,6 +32,7 @@ var measurements = []measurement{
 	{"freeze", freezeFlags},
 	{"deploy", deployFlags},
 	{"replace", replaceFlags},
+	{"takeover", takeoverFlags},
 	{"anonymous", anonymousFlags},
 	{"restart", restartFlags},
 	{"churn", churnFlags},
