@@ -140,8 +140,11 @@ func (d *deployment) takeOver(ctx context.Context, p plan) error {
 		req.Pulls[i].Auth = d.login(pull.Image)
 	}
 	if d.DryRun {
-		fmt.Fprintf(d.env.Err(), "Would take over %s: stop its containers and remove its networks\n",
-			takeover.Title(*project))
+		steps := "stop its containers"
+		for _, n := range p.takeover.Removed {
+			steps += ", remove network " + n.Name
+		}
+		fmt.Fprintf(d.env.Err(), "Would take over %s: %s\n", takeover.Title(*project), steps)
 		return nil
 	}
 	fmt.Fprintf(d.env.Err(), "Taking over %s\n%s\n", takeover.Title(*project), takeover.WayBack(d.name, *project))
