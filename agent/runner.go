@@ -389,6 +389,9 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	r.status = st
 	r.notifyLocked()
 	t, report := r.task, protocol.TaskStatus{ID: r.task.ID, Status: st}
+	if c := r.container(); c != nil {
+		report.SlowStart = c.SlowStart()
+	}
 	listens := r.listened && st.State == swarm.TaskStateStarting
 	if cause != "" || len(exposed) > 0 || listens {
 		report.Details = &cluster.StatusDetails{Cause: cause, ExposedPorts: exposed, ListensUnhealthy: listens}

@@ -1,6 +1,10 @@
 package cluster
 
-import "github.com/docker/docker/api/types/swarm"
+import (
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+)
 
 // FeatureBaselines is needed of managers that store baselines, and the services that a release deploys.
 var FeatureBaselines = Feature{Level: 5, Name: "the baseline of a service"}
@@ -8,6 +12,9 @@ var FeatureBaselines = Feature{Level: 5, Name: "the baseline of a service"}
 // FeatureDomainStatus is needed of managers that store the status of domains in baselines and a [DomainCheck], and of
 // nodes that compare it.
 var FeatureDomainStatus = Feature{Level: 6, Name: "comparing an update's domains with the last good version"}
+
+// FeatureSlowStart is needed of managers that store [Baseline.SlowStart].
+var FeatureSlowStart = Feature{Level: 8, Name: "recording a slow start"}
 
 // Baseline records the ports on which the last good version of a service listened, and how its domains responded. In an
 // update, a new task must match it to count as ready. It has the ID of its service, but is a separate object, so that
@@ -19,6 +26,8 @@ type Baseline struct {
 	Ports []BaselinePort
 	// Digest identifies the container spec of that version.
 	Digest string `json:",omitempty"`
+	// SlowStart is how long its slowest container took to become healthy, or 0 if the check's retries left ample time.
+	SlowStart time.Duration `json:",omitempty"`
 }
 
 // DomainCheck is the state of a domain check. It marks a changed service until the domains of its stack have been seen

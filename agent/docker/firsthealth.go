@@ -43,7 +43,7 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 	case age < told.HealthGrace && !told.Rollback:
 		grace := min(told.HealthGrace, told.HealthTimeout)
 		c.showHealth(cluster.CauseAwaitsHealth, statuscode.NotHealthyYet.Text(fmt.Sprintf(
-			"%d checks failed%s; based on earlier starts, that is tolerated for its first %s%s",
+			"%d checks failed%s; based on the last good start, that is tolerated for its first %s%s",
 			healthcheck.Retries(have), c.checkOutput(), grace, c.inheritedCheck(have))))
 		again = time.After(grace - age)
 	default:
@@ -69,6 +69,9 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 	}
 	return nil
 }
+
+// SlowStart returns how long the container took to become healthy, or 0 if that was quick or is unknown.
+func (c *Controller) SlowStart() time.Duration { return time.Duration(c.slowStart.Load()) }
 
 // onlyExitCodeCounts reports whether the task need not become healthy: it is a migration, or a job that has only its
 // image's check.

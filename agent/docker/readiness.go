@@ -61,7 +61,7 @@ func (r *Readiness) Set(next protocol.Readiness) {
 			next.Expected = r.now.Expected
 		}
 		next.Pending, next.Rejected = false, next.Rejected || r.now.Rejected
-		next.Lenient, next.Rollback, next.HealthGrace = r.now.Lenient, r.now.Rollback, r.now.HealthGrace
+		next.Lenient, next.Rollback = r.now.Lenient, r.now.Rollback
 	}
 	if !slices.Equal(r.now.Domains, next.Domains) {
 		r.domainsChanged.Send()

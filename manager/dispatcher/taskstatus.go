@@ -77,6 +77,7 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 			if sameStatus(stored.Status, t.Status) {
 				continue
 			}
+			s.d.baselines.noteStart(snap, stored, t)
 			patch := cluster.TaskPatch{Status: &t.Status, Details: storable(snap.FeatureLevel(), t.Details), AppliedAt: now}
 			txn.Changes = append(txn.Changes, cluster.PatchTask(t.ID, patch))
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/rollout/siteprobe"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 	"github.com/miniswarm/miniswarm/internal/stack/servicetable"
@@ -93,15 +94,17 @@ func (s *Server) releaseOutcome(c Manager, w http.ResponseWriter, r *http.Reques
 	return reply(w, http.StatusOK, result)
 }
 
-// respondingPorts returns the published ports among the sites that speak HTTP. The baseline of a new service does not
-// tell that yet.
+// respondingPorts returns the published ports among the sites that work, but are not in a baseline yet.
 func respondingPorts(ctx context.Context, c Manager, snap *cluster.Snapshot, sites []cluster.Domain) []cluster.Domain {
 	var responding []cluster.Domain
-	ports := slices.DeleteFunc(slices.Clone(sites), func(d cluster.Domain) bool { return !d.IsPort() })
+	ports := slices.DeleteFunc(slices.Clone(sites), func(d cluster.Domain) bool {
+		svc := snap.ServiceNamed(d.PortService())
+		return !d.IsPort() || svc == nil || readiness.LastGoodStatus(snap, svc, d) != 0
+	})
 	probe := domain.Probe{Domains: ports, Limit: siteprobe.QuickLimit}
 	statuses, _ := siteprobe.Send(ctx, c.Dial, snap, probe) // only domains cause errors
 	for i, status := range statuses {
-		if outcome.HasResponded(status) {
+		if !outcome.IsDown(status) {
 			responding = append(responding, ports[i])
 		}
 	}

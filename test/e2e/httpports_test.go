@@ -46,6 +46,9 @@ func playBrokenPort(s *rolloutStack) {
 	if err := s.checkPage(s.siteURL(), "200 v2"); err != nil {
 		s.t.Error(err)
 	}
+	s.services["web"] = rolloutService{version: "v4", does: "-ports 8080 -status 500", ports: []int{8080},
+		startFirst: true}
+	s.expectDeploy(1, "GET / on port 8080 returned status 500")
 }
 
 func playBrokenHostPort(s *rolloutStack) {
@@ -79,9 +82,9 @@ func playBrokenBackend(s *rolloutStack) {
 
 func playFailingPort(s *rolloutStack) {
 	s.services["web"] = rolloutService{version: "v1", does: "-ports 80 -status 500", ports: []int{80}}
-	s.succeeds(s.deploy())
+	s.expectDeploy(0, "open port only")
 	s.edit("web", "v2", behaving("-ports 80 -status 500"))
-	s.expectDeploy(0, "http://failing_web:80 returns 500")
+	s.expectDeploy(0, "set the port's app_protocol")
 }
 
 func playOtherProtocols(s *rolloutStack) {

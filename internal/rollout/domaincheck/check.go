@@ -128,14 +128,13 @@ func ExpectRestored(
 }
 
 // expectedOf returns the status that a domain must match. One that was renamed or scaled to 0 could not be probed
-// before the change, and shares the excuse of any other.
+// before the change, and shares the excuse of any other domain. A port may always fail, so it excuses nothing.
 func (c Check) expectedOf(svc *cluster.Service, d cluster.Domain) (status int, known bool) {
 	if status, known = c.Expected[d.URL()]; known {
 		return status, true
 	}
 	for url, other := range c.Expected {
-		mayNotBeHTTP := NamesPort(url) && !outcome.HasResponded(other)
-		if outcome.IsDown(other) && !mayNotBeHTTP {
+		if outcome.IsDown(other) && !NamesPort(url) {
 			return 0, false
 		}
 	}
@@ -180,6 +179,9 @@ func (c Check) Evaluate(probes Probes) api.ReleaseOutcome {
 			total.Warnings = append(total.Warnings, a.URL+" went unchecked: no node could probe it before and after")
 		case outcome.Worse(expected, site.Status):
 			total.Warnings = append(total.Warnings, a.Comparison()+share)
+		case outcome.IsDown(site.Status) && d.IsPort():
+			total.Warnings = append(total.Warnings, a.String()+", and showed no page before either; "+
+				"if that is intended, set the port's app_protocol to tcp")
 		case outcome.IsDown(site.Status):
 			total.Warnings = append(total.Warnings, a.String()+", and showed no page before either")
 		}

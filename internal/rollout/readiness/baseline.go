@@ -28,7 +28,7 @@ func (b Baseline) Expected(
 	snap *cluster.Snapshot, t *cluster.Task, labels map[string]string,
 ) (expected []protocol.Expectation) {
 	domains := domain.InLabels(labels)
-	served := servedTargets(t, domains)
+	served := servedTargets(t, slices.Concat(httpPortsOf(t, labels), domains))
 	var moved []uint16 // ports that the program has been told to leave
 	for _, target := range served {
 		response := protocol.Closed
@@ -44,14 +44,17 @@ func (b Baseline) Expected(
 				moved = append(moved, p.Port)
 			}
 		}
-		if response > protocol.Closed {
+		status := b.Status(target.Domain, domains)
+		if target.IsPort() { // also if it replaces another
+			status = outcome.NoServerError
+		}
+		mayNotBeHTTP := target.IsPort() && response < protocol.Answers
+		if response > protocol.Closed && !mayNotBeHTTP {
 			expected = append(expected, protocol.Expectation{
-				Target: target, Response: response,
-				Status: b.Status(target.Domain, domains), Shared: isShared(snap, t.ServiceID, target.Domain),
+				Target: target, Response: response, Status: status, Shared: isShared(snap, t.ServiceID, target.Domain),
 			})
 		}
 	}
-	expected = append(expected, b.expectedOfPorts(t, labels)...)
 	if outcome.HasHealthCheck(&t.Spec) { // it says better than a list of ports what other services need
 		return expected
 	}

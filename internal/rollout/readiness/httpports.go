@@ -8,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -20,12 +19,13 @@ import (
 // a label of its own would make them refuse a deploy key's changes.
 func HTTPWord(port uint32) string { return strconv.Itoa(int(port)) + "/http" }
 
-// httpPortsLevel is the feature level from which a node can probe HTTP ports.
-const httpPortsLevel cluster.FeatureLevel = 8
+// FeatureHTTPPorts is needed of nodes that probe HTTP ports, and of managers that find them in a baseline.
+var FeatureHTTPPorts = cluster.Feature{Level: 8, Name: "checking a published HTTP port"}
 
 // ProbesPorts reports whether a node can probe the HTTP ports of its tasks now. n may be nil.
 func ProbesPorts(n *cluster.Node) bool {
-	return n != nil && n.Status.State == swarm.NodeStateReady && !n.NoDataPlane && n.FeatureLevel() >= httpPortsLevel
+	return n != nil && n.Status.State == swarm.NodeStateReady && !n.NoDataPlane &&
+		n.FeatureLevel() >= FeatureHTTPPorts.Level
 }
 
 // Sites returns the domains and the published HTTP ports of a service.
@@ -55,29 +55,24 @@ func isHTTP(labels map[string]string, p swarm.PortConfig) bool {
 	return isMarked && cluster.Transport(p) == swarm.PortConfigProtocolTCP
 }
 
-// publishesHTTP reports whether a task publishes a container port that the labels mark as HTTP.
-func publishesHTTP(t *cluster.Task, labels map[string]string, port uint16) bool {
-	return t.Endpoint != nil && slices.ContainsFunc(t.Endpoint.Spec.Ports, func(p swarm.PortConfig) bool {
-		return p.TargetPort == uint32(port) && isHTTP(labels, p)
-	})
+// httpPortsOf returns the published ports of a task that the labels mark as HTTP.
+func httpPortsOf(t *cluster.Task, labels map[string]string) []cluster.Domain {
+	if t.Endpoint == nil {
+		return nil
+	}
+	annotations := swarm.Annotations{Name: t.ServiceAnnotations.Name, Labels: labels}
+	return HTTPPorts(&swarm.ServiceSpec{Annotations: annotations, EndpointSpec: &t.Endpoint.Spec})
 }
 
 // observedPorts returns the HTTP ports at which a running task is probed. The service's labels decide, because a change
-// of app_protocol replaces no task.
+// of app_protocol replaces no task. If an update brings a new port, those that it may inherit from count too.
 func observedPorts(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) []cluster.Domain {
 	if settings.ReadyTimeoutOf(svc.Spec.Labels) == 0 || !ProbesPorts(snap.Node(t.NodeID)) {
 		return nil
 	}
-	isNew := func(d cluster.Domain) bool { return !publishesHTTP(t, svc.Spec.Labels, d.Port) }
-	return slices.DeleteFunc(HTTPPorts(&svc.Spec), isNew)
-}
-
-// expectedOfPorts returns the HTTP ports that must go on working. A node before 0.9 drops them as unknown domains.
-func (b Baseline) expectedOfPorts(t *cluster.Task, labels map[string]string) (expected []protocol.Expectation) {
-	for _, p := range b {
-		if target := targetOf(p); target.IsPort() && p.Responds && publishesHTTP(t, labels, p.Port) {
-			expected = append(expected, protocol.Expectation{Target: target, Response: protocol.Answers, Status: p.Status})
-		}
+	kept := httpPortsOf(t, svc.Spec.Labels)
+	if len(kept) == len(HTTPPorts(&svc.Spec)) || svc.PreviousSpec == nil {
+		return kept
 	}
-	return expected
+	return slices.Concat(kept, httpPortsOf(t, svc.PreviousSpec.Labels), httpPortsOf(t, t.ServiceAnnotations.Labels))
 }

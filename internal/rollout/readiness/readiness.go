@@ -59,8 +59,9 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baselin
 	}
 	urgentRollback := r.Rollback && !mayWait(snap, svc)
 	r.Lenient = !isOfUpdate(snap, svc, t) || urgentRollback
-	if !r.Lenient && r.HealthTimeout > 0 {
-		r.HealthGrace = healthGrace(snap, svc, t, r.HealthTimeout)
+	if stored := snap.Baseline(svc.ID); stored != nil && !r.Lenient {
+		const margin = 2 // the machine may be busier than at the last start
+		r.HealthGrace = min(margin*stored.SlowStart, r.HealthTimeout).Round(time.Second)
 	}
 	if hasBaseline(t) {
 		r.Expected = b.Expected(snap, t, labels)
@@ -117,10 +118,14 @@ func HasRecovered(snap *cluster.Snapshot, svc *cluster.Service) bool {
 	return true
 }
 
+// IsUnfinished reports whether a service's last update has yet to succeed.
+func IsUnfinished(svc *cluster.Service) bool {
+	return outcome.IsUpdating(svc.Service) || outcome.IsPaused(svc.UpdateStatus) || svc.DomainCheck != nil
+}
+
 // Settled returns an [Observable] replica of a service that needs a baseline and has no unfinished update, or nil.
 func Settled(snap *cluster.Snapshot, svc *cluster.Service) *cluster.Task {
-	isUnfinished := outcome.IsUpdating(svc.Service) || outcome.IsPaused(svc.UpdateStatus) || svc.DomainCheck != nil
-	if isUnfinished || svc.JobStatus != nil {
+	if IsUnfinished(svc) || svc.JobStatus != nil {
 		return nil
 	}
 	if replicas := Observable(snap, svc, nil); len(replicas) > 0 && hasBaseline(replicas[0]) {

@@ -37,7 +37,7 @@ const (
 	imageNote = "a dry run cannot see an image's own VOLUMEs, HEALTHCHECK and ports. Nodes may differ."
 )
 
-// Of returns the rows of a stack's services, by name. responding has published ports that have just spoken HTTP.
+// Of returns the rows of a stack's services, by name. responding has published ports that have just passed a probe.
 func Of(snap *cluster.Snapshot, stack string, responding ...cluster.Domain) []api.ServiceRow {
 	return rows(snap, snap, stack, responding...)
 }

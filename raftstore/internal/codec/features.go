@@ -77,6 +77,8 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Release.AssumedMigration": cluster.FeatureAssumedMigration,
 	"cluster.Release.LongRunning":      cluster.FeatureAssumedMigration,
 
+	"cluster.Baseline.SlowStart": cluster.FeatureSlowStart,
+
 	"cluster.Release.Notes": cluster.FeatureNotes,
 
 	"cluster.Service.WaitsForData": cluster.FeatureAllData,
