@@ -436,7 +436,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.presence.Run(ctx) })
 	g.Go(func() error { return a.describer.run(ctx) })
 	g.Go(func() error { return a.inventory.Run(ctx) })
-	g.Go(func() error { return a.sources.run(ctx, a.Redescribe) })
+	g.Go(func() error { return a.sources.run(ctx, mayExist, a.Redescribe) })
 	g.Go(func() error { return a.dataPlane.Run(ctx) })
 	g.Go(func() error { return a.cleaner.run(ctx) })
 	if a.pulling != nil {

@@ -13,7 +13,7 @@ import (
 // sourcePeriod is how soon the leader learns that a path has appeared or gone.
 const sourcePeriod = 2 * time.Second
 
-// sourceWatcher reports the sources of bind mounts that this node lacks.
+// sourceWatcher reports which sources of bind mounts this node has.
 type sourceWatcher struct {
 	due chan struct{}
 
@@ -42,21 +42,15 @@ func (w *sourceWatcher) state() (paths []string, report string) {
 }
 
 // run calls changed after each change of the report, until ctx ends.
-func (w *sourceWatcher) run(ctx context.Context, changed func()) error {
+func (w *sourceWatcher) run(ctx context.Context, exists func(string) bool, changed func()) error {
+	checks := sourceChecks{}
 	for {
 		paths, last := w.state()
-		found := make(chan string, 1)
-		// A network file system that hangs must not keep the daemon from stopping.
-		go func() { found <- bindsource.Report(slices.DeleteFunc(paths, mayExist)...) }()
-		select {
-		case <-ctx.Done():
-		case report := <-found:
-			if report != last {
-				w.mu.Lock()
-				w.report = report
-				w.mu.Unlock()
-				changed()
-			}
+		if report := checks.report(ctx, paths, exists); report != last && ctx.Err() == nil {
+			w.mu.Lock()
+			w.report = report
+			w.mu.Unlock()
+			changed()
 		}
 		var again <-chan time.Time
 		if len(paths) > 0 {
@@ -69,6 +63,36 @@ func (w *sourceWatcher) run(ctx context.Context, changed func()) error {
 		case <-again:
 		}
 	}
+}
+
+// sourceChecks has the unfinished checks by path. Nothing can interrupt one that hangs on a network file system, so
+// its path is unknown, and gets no other check, until it ends.
+type sourceChecks map[string]chan bindsource.State
+
+func (c sourceChecks) report(ctx context.Context, paths []string, exists func(string) bool) string {
+	states := make(map[string]bindsource.State)
+	for _, path := range paths {
+		states[path] = bindsource.Unknown
+		if hangs := c[path] != nil && len(c[path]) == 0; hangs {
+			continue
+		}
+		found := make(chan bindsource.State, 1)
+		go func() {
+			if exists(path) {
+				found <- bindsource.Present
+			} else {
+				found <- bindsource.Missing
+			}
+		}()
+		select {
+		case states[path] = <-found:
+			delete(c, path)
+		case <-time.After(sourcePeriod):
+			c[path] = found
+		case <-ctx.Done():
+		}
+	}
+	return bindsource.Report(states)
 }
 
 // checkPlannedPaths is missingPaths for the paths that services are about to mount.

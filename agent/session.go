@@ -224,8 +224,8 @@ func (s *session) sendHello(running ...string) error {
 	cfg := s.a.cfg
 	description := cluster.WithVolumes(s.a.describer.description(), s.a.inventory.Report())
 	description = cluster.WithRestarting(description, s.a.restarting.Load())
-	_, missingPaths := s.a.sources.state()
-	description = bindsource.With(description, missingPaths)
+	_, sources := s.a.sources.state()
+	description = bindsource.With(description, sources)
 	logServices, retainsLogs := s.a.logRetainer.services()
 	return s.send(protocol.FromAgent{Hello: &protocol.Hello{
 		Description: cluster.WithFeatureLevel(description, cluster.CurrentFeatureLevel),

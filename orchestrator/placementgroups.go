@@ -66,7 +66,7 @@ func (x *pass) markSeparated(members []*cluster.Service) (found bool) {
 	if data.Wait != "" {
 		return false
 	}
-	node := cmp.Or(data.Node, volumeplace.TaskNode(tx.snap, plannedTasks(tx, members)))
+	node := cmp.Or(data.Node, nodeOfTasks(tx, members))
 	for _, t := range plannedTasks(tx, followers) {
 		if !t.Wanted() || !t.Live() || t.NodeID == node {
 			continue
@@ -166,7 +166,7 @@ func groupNode(tx *draft, s *service, t *cluster.Task, preferred string) string 
 		return data.Node
 	}
 	members := tx.volumes.Members(tx.snap, s.group.GroupID)
-	if node := volumeplace.TaskNode(tx.snap, plannedTasks(tx, members)); node != "" {
+	if node := nodeOfTasks(tx, members); node != "" {
 		return node
 	}
 	candidates := []string{preferred, s.group.Node}
@@ -193,7 +193,22 @@ func groupNode(tx *draft, s *service, t *cluster.Task, preferred string) string 
 			return node
 		}
 	}
-	return ""
+	return volumeplace.TaskNode(tx.snap, plannedTasks(tx, members)) // only the members without their paths wait there
+}
+
+// nodeOfTasks returns the node where a group runs, "" if there is none. A node that lacks a member's path does not
+// count, unless leaving it could abandon data, or split the group because of constraints.
+func nodeOfTasks(tx *draft, members []*cluster.Service) string {
+	tasks := plannedTasks(tx, members)
+	v := volumeplace.Destination{}.WithSources(tx.snap, members[0], volumeplace.Sample(members[0], 1), members...)
+	leavesData := func(t *cluster.Task) bool { return v.Avoids(t.NodeID) && volumeplace.HasVolumes(t) }
+	hasConstraints := func(s *cluster.Service) bool {
+		return s.Spec.TaskTemplate.Placement != nil && len(s.Spec.TaskTemplate.Placement.Constraints) > 0
+	}
+	if !slices.ContainsFunc(tasks, leavesData) && !slices.ContainsFunc(members, hasConstraints) {
+		tasks = slices.DeleteFunc(tasks, func(t *cluster.Task) bool { return v.Avoids(t.NodeID) })
+	}
+	return volumeplace.TaskNode(tx.snap, tasks)
 }
 
 // membersTogether moves the members of each group up to its first one, so that no other service takes their room.

@@ -162,7 +162,9 @@ func (pc *placer) bookVolumeNode(
 	case t.OneOff == nil && volumeInUse(pc.tx, s, t, n):
 		lack = "the previous task is still stopping"
 	default:
-		if pl, lack = pc.check(t, n.id); lack == "" {
+		if paths := volumeplace.MissingFor(pc.tx.snap, s.obj, t, n.obj); v.Group != "" && paths != "" {
+			lack = "the node lacks " + paths + "; provide it there, or remove the mount"
+		} else if pl, lack = pc.check(t, n.id); lack == "" {
 			return pl, ""
 		}
 	}

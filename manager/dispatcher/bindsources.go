@@ -32,10 +32,13 @@ func (s *sentSources) difference(snap *cluster.Snapshot) []string {
 	return paths
 }
 
-// neededSources returns the paths of a service, which may be nil.
-func neededSources(snap *cluster.Snapshot, service cluster.Object) []string {
+// neededSources returns the paths of a service, which may be nil, and those that its rollback would need.
+func neededSources(snap *cluster.Snapshot, service cluster.Object) (paths []string) {
 	if s, ok := service.(*cluster.Service); ok {
-		return bindsource.Needed(snap, s, &s.Spec.TaskTemplate)
+		paths = bindsource.Needed(snap, s, &s.Spec.TaskTemplate)
+		if s.PreviousSpec != nil {
+			paths = append(paths, bindsource.Needed(snap, s, &s.PreviousSpec.TaskTemplate)...)
+		}
 	}
-	return nil
+	return paths
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 )
 
 // This file distributes what nodes need for WireGuard tunnels. Each agent sends its public key in its hello, the first
@@ -29,7 +30,11 @@ func (s *session) description(h *protocol.Hello) *swarm.NodeDescription {
 			w.Public = remote
 		}
 	}
-	return new(cluster.WithWireGuard(h.Description, w))
+	d := cluster.WithWireGuard(h.Description, w)
+	if n := s.d.cfg.Store.Snapshot().Node(s.nodeID); n != nil && bindsource.Of(d) == "" {
+		d = bindsource.With(d, bindsource.Of(n.Description)) // a restarted daemon has not been sent the paths yet
+	}
+	return &d
 }
 
 // wireGuard returns what the other nodes are told about tunnels to a node, or nil.

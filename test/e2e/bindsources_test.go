@@ -55,7 +55,7 @@ services:
 	expectNone(t, c.typed(t, "stack ps p"), "Rejected")
 
 	const drain = "node update --availability drain --wait vm1"
-	c.exits(t, 1, drain, "p_site can run only on vm1", "two.conf; copy it")
+	c.exits(t, 1, drain, "p_site can run only on vm1", "two.conf; no other")
 	c.exits(t, 0, "service ps --no-trunc p_file", "waits for node vm1, which has its path")
 	expectHosts("free", 2, "vm2:2")
 	c.exits(t, 0, "node update --availability active vm1")

@@ -262,3 +262,16 @@ func TestDue(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestReadOnlyHostDataHasNoWriter(t *testing.T) {
+	for _, readOnly := range []bool{false, true} {
+		replica := replicaOn("n1", 1, swarm.TaskStateRunning, swarm.TaskStateRunning)
+		replica.Spec.ContainerSpec = &swarm.ContainerSpec{}
+		replica.HostData = []cluster.HostData{{Volume: "html", Path: "/html", ReadOnly: readOnly}}
+		task := *replica
+		task.ID = "run"
+		if got := secondWriter(snapshotOf(replica), &task); (got == "") != readOnly {
+			t.Errorf("read-only %v: got %q", readOnly, got)
+		}
+	}
+}

@@ -78,6 +78,8 @@ func secondWriter(snap *cluster.Snapshot, t *cluster.Task) string {
 		writer, c := *other, *other.Spec.ContainerSpec
 		c.Mounts = slices.DeleteFunc(slices.Clone(c.Mounts), func(m mount.Mount) bool { return m.ReadOnly })
 		writer.Spec.ContainerSpec = &c
+		isReadOnly := func(h cluster.HostData) bool { return h.ReadOnly }
+		writer.HostData = slices.DeleteFunc(slices.Clone(other.HostData), isReadOnly)
 		notOwn := func(name string) bool { return !slices.Contains(own, name) }
 		if shared := slices.DeleteFunc(volumeplace.Names(&writer, n), notOwn); len(shared) > 0 {
 			return fmt.Sprintf("%s can write to volume %s, which this task uses too; "+

@@ -1,9 +1,11 @@
 package grouping
 
 import (
-	"fmt"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
@@ -13,7 +15,11 @@ import (
 
 func (w *world) reportMissing(node string, paths ...string) {
 	n := w.node(node)
-	description := bindsource.With(n.Description, bindsource.Report(paths...))
+	states := map[string]bindsource.State{"/a": bindsource.Present}
+	for _, path := range paths {
+		states[path] = bindsource.Missing
+	}
+	description := bindsource.With(n.Description, bindsource.Report(states))
 	w.must(w.Commit(cluster.PatchNode(n.ID, cluster.NodePatch{Description: &description})))
 }
 
@@ -27,18 +33,17 @@ func TestReplicasAvoidNodesWithoutTheirPaths(t *testing.T) {
 	w.write(parse("none dir=/none replicas=3"))
 	w.write(parse("docker dir=/a replicas=3 " + stacklabel.Key + "=other"))
 	w.expect("docker:123 each:123 none:123 web:2233")
-	if pinned := volumeplace.PinnedTo(w.Snapshot(), w.node("node2").ID); len(pinned) > 0 {
-		t.Error(pinned)
-	}
+	w.says(w.drainWarnings("node2"), "")
 	w.Fail(w.node("node3"))
 	w.run(5 * time.Minute)
-	w.says(fmt.Sprint(volumeplace.PinnedTo(w.Snapshot(), w.node("node2").ID)), "web can run only on node2")
+	w.says(w.drainWarnings("node2"), "web can run only on node2")
 }
 
 func TestGroupWaitsForThePathOfAMember(t *testing.T) {
 	w := newWorld(t)
 	w.reportMissing("node1", "/a")
 	w.reportMissing("node2", "/a")
+	w.reportMissing("node3")
 	for _, text := range []string{"web dir=/a", "app"} {
 		w.write(WithLabel(parse(text), `{"Name":"g"}`))
 	}
@@ -47,4 +52,65 @@ func TestGroupWaitsForThePathOfAMember(t *testing.T) {
 	w.expect("app:- web:-")
 	w.reportMissing("node2")
 	w.expect("app:2 web:2")
+}
+
+func (w *world) drainWarnings(node string) string {
+	drained := &swarm.NodeSpec{Availability: swarm.NodeAvailabilityDrain}
+	return strings.Join(volumeplace.NodeWarnings(w.Snapshot(), w.node(node), drained), "\n")
+}
+
+func (w *world) taskErrors() (text string) {
+	for t := range w.Snapshot().Tasks() {
+		text += t.Status.Err
+	}
+	return text
+}
+
+func TestRunningGroupGetsAPathThatItsNodeLacks(t *testing.T) {
+	for _, c := range []struct{ name, before, after, why string }{
+		{"new member", "app", "app:3 web:3", ""},
+		{"new mount", "app,web", "app:3 web:3", ""},
+		{"volume", "app volume=data", "app:1 web:-", "the node lacks /a"},
+		{"replica data", "app", "app:1 web:-", "the node lacks /a"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWorld(t)
+			w.reportMissing("node1", "/a")
+			w.setAvailability("node2", "drain")
+			w.setAvailability("node3", "drain")
+			for text := range strings.SplitSeq(c.before, ",") {
+				w.write(WithLabel(parse(text), `{"Name":"g"}`))
+			}
+			w.run(time.Minute)
+			if c.name == "replica data" {
+				w.giveReplicaData("app")
+			}
+			w.setAvailability("node3", "active")
+			w.write(WithLabel(parse("web dir=/a"), `{"Name":"g"}`))
+			w.expect(c.after)
+			if c.why != "" {
+				w.says(w.taskErrors(), c.why)
+				w.reportMissing("node1")
+				w.expect("app:1 web:1")
+			}
+		})
+	}
+}
+
+func TestNodeWithoutAReportIsNotSaidToHaveAPath(t *testing.T) {
+	for silent, holder := range map[string]string{"node1": "node2", "node2": "node1"} {
+		w := newWorld(t)
+		w.reportMissing(holder)
+		w.reportMissing("node3", "/a")
+		w.write(parse("web dir=/a replicas=2"))
+		w.expect("web:12")
+		w.says(w.drainWarnings(holder), "no other available node is known to have it")
+		w.setAvailability(silent, "drain")
+		if refusals := volumeplace.PinnedTo(w.Snapshot(), w.node(holder).ID); len(refusals) > 0 {
+			t.Error(refusals)
+		}
+		w.setAvailability(holder, "drain")
+		w.expect("web:--")
+		w.says(w.taskErrors(), "waits for node "+holder+", which has its path /a")
+	}
 }

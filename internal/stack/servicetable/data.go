@@ -82,6 +82,8 @@ func (s service) describe(m mount.Mount) string {
 		return kind + ", left behind if its node fails" + backup
 	case m.Type == mount.TypeBind && isOfSystem && !isSaved:
 		return ""
+	case m.Type == mount.TypeBind && m.ReadOnly && !s.isPinned():
+		return "host path " + m.Source + ", read-only" + backup
 	case m.Type == mount.TypeBind, cluster.CreatedFolder(m) != "":
 		return "host path " + cmp.Or(cluster.CreatedFolder(m), m.Source) + s.place(s.isPinned()) + backup
 	case seed != "":

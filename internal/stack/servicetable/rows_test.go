@@ -92,6 +92,8 @@ func TestDataColumn(t *testing.T) {
 			"/a.conf: uploaded file, left behind if its node fails, in backups", false},
 		{[]edit{host}, "/d: host path /srv/d, separate on each node, not in backups", false},
 		{[]edit{host, listed(false)}, "/d: host path /srv/d, separate on each node, in backups", false},
+		{[]edit{host, listed(false), func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts[0].ReadOnly = true }},
+			"/d: host path /srv/d, read-only, in backups", false},
 		{[]edit{host, listed(true)}, "/d: host path /srv/d, separate on each node, not in backups", false},
 		{[]edit{mounts(mount.TypeBind, "/var/run/docker.sock", "/sock")}, "none declared", false},
 	} {

@@ -1,5 +1,5 @@
 // Package bindsource tracks which nodes lack the sources of bind mounts. The leader sends every node the paths that
-// stacks need, each node reports the missing ones in its description, and package volumeplace avoids those nodes.
+// stacks need, each node reports their states in its description, and package volumeplace avoids those nodes.
 package bindsource
 
 import (
@@ -18,7 +18,7 @@ import (
 )
 
 // label is the engine label with a node's report. Managers of every version can store it.
-const label = "miniswarm.missing-paths"
+const label = "miniswarm.bind-sources"
 
 // Mounts returns the bind mounts whose sources must exist and are the same for all tasks. c may be nil.
 func Mounts(c *swarm.ContainerSpec) (mounts []mount.Mount) {
@@ -48,16 +48,29 @@ func Needed(snap *cluster.Snapshot, s *cluster.Service, spec *swarm.TaskSpec) (p
 	return paths
 }
 
-// Report returns the report of a node that lacks these paths. It has digests, which are short and reveal no names.
-func Report(missing ...string) string {
+// State is what a node has found at a path.
+type State string
+
+// The states of a path. One that is not in a node's report is unknown too.
+const (
+	Present State = "+"
+	Missing State = "-"
+	Unknown State = "?"
+)
+
+// Report returns a node's report about paths. It has digests, which are short and reveal no names.
+func Report(states map[string]State) string {
 	var digests []string
-	for _, p := range missing {
+	for p, state := range states {
 		sum := sha256.Sum256([]byte(path.Clean(p)))
-		digests = append(digests, hex.EncodeToString(sum[:8]))
+		digests = append(digests, string(state)+hex.EncodeToString(sum[:8]))
 	}
 	slices.Sort(digests)
-	return strings.Join(slices.Compact(digests), " ")
+	return strings.Join(digests, " ")
 }
+
+// Of returns the [Report] in a node's description.
+func Of(d swarm.NodeDescription) string { return d.Engine.Labels[label] }
 
 // With returns a node's description with a [Report].
 func With(d swarm.NodeDescription, report string) swarm.NodeDescription {
@@ -73,10 +86,9 @@ func With(d swarm.NodeDescription, report string) swarm.NodeDescription {
 	return d
 }
 
-// IsMissing reports whether a node is known to lack a path.
-func IsMissing(n *cluster.Node, path string) bool {
-	report := n.Description.Engine.Labels[label]
-	return report != "" && strings.Contains(report, Report(path))
+// Is says whether a node has reported this state of a path. A report from before a downgrade does not count.
+func Is(state State, n *cluster.Node, path string) bool {
+	return Reports(n) && strings.Contains(Of(n.Description), Report(map[string]State{path: state}))
 }
 
 // Reports says whether a node's version reports missing paths.

@@ -15,9 +15,9 @@ import (
 
 // sourceNodes divides the nodes that meet a task's constraints by whether they have all of some paths.
 type sourceNodes struct {
-	have, lack []*cluster.Node
-	// missing has the paths that some of the nodes lack.
-	missing []string
+	have, mayHave, lack []*cluster.Node
+	// missing has the paths that some of the nodes lack, unknown those that some have not reported.
+	missing, unknown []string
 }
 
 func nodesWithSources(snap *cluster.Snapshot, s *cluster.Service, spec *swarm.TaskSpec, paths []string) sourceNodes {
@@ -27,33 +27,59 @@ func nodesWithSources(snap *cluster.Snapshot, s *cluster.Service, spec *swarm.Ta
 	}
 	constraints := parsed(spec)
 	for n := range snap.Nodes() {
-		switch missing := missingOn(snap, s, n, paths); {
-		case !meets(n, constraints):
-		case len(missing) == 0:
-			at.have = append(at.have, n)
+		if !meets(n, constraints) {
+			continue
+		}
+		missing, unknown := missingOn(snap, s, n, paths)
+		at.missing, at.unknown = union(at.missing, missing), union(at.unknown, unknown)
+		switch {
+		case len(missing) > 0:
+			at.lack = append(at.lack, n)
+		case len(unknown) > 0:
+			at.mayHave = append(at.mayHave, n)
 		default:
-			at.lack, at.missing = append(at.lack, n), append(at.missing, missing...)
+			at.have = append(at.have, n)
 		}
 	}
-	slices.Sort(at.missing)
-	at.missing = slices.Compact(at.missing)
 	return at
 }
 
-// missingOn returns those of a service's paths of which a node has no current copy. A move counts before its target
-// has reported it.
-func missingOn(snap *cluster.Snapshot, s *cluster.Service, n *cluster.Node, paths []string) []string {
-	return slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
-		moves := MovesOf(snap, s.Spec.Labels[stacklabel.Key], path)
-		if !bindsource.IsMissing(n, path) {
-			return !moves.OutdatedOn(n.ID)
-		}
-		endedHere := func(o cluster.OutdatedVolume) bool { return o.MovedTo == n.ID }
-		return moves != nil && slices.ContainsFunc(moves.Outdated, endedHere)
-	})
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
-// WithSources restricts an open destination to the nodes that have the paths of a task, and of the members of its
+// missingOn returns those of a service's paths of which a node has no current copy, and those that it has not
+// reported. A move counts before its target has reported it.
+func missingOn(
+	snap *cluster.Snapshot, s *cluster.Service, n *cluster.Node, paths []string,
+) (missing, unknown []string) {
+	endedHere := func(o cluster.OutdatedVolume) bool { return o.MovedTo == n.ID }
+	for _, path := range paths {
+		moves := MovesOf(snap, s.Spec.Labels[stacklabel.Key], path)
+		hasArrived := moves != nil && slices.ContainsFunc(moves.Outdated, endedHere)
+		switch {
+		case moves.OutdatedOn(n.ID), !hasArrived && bindsource.Is(bindsource.Missing, n, path):
+			missing = append(missing, path)
+		case !hasArrived && !bindsource.Is(bindsource.Present, n, path):
+			unknown = append(unknown, path)
+		}
+	}
+	return missing, unknown
+}
+
+// Avoids reports whether the destination excludes a node.
+func (v Destination) Avoids(node string) bool { return slices.Contains(v.Avoid, "node.id!="+node) }
+
+// MissingFor names the paths of a task that a node lacks. It returns "" if no other node can have them either.
+func MissingFor(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, n *cluster.Node) string {
+	if !(Destination{}).WithSources(snap, s, t).Avoids(n.ID) {
+		return ""
+	}
+	missing, _ := missingOn(snap, s, n, bindsource.Needed(snap, s, &t.Spec))
+	return list(missing)
+}
+
+// WithSources restricts an open destination to the nodes that may have the paths of a task, and of the members of its
 // placement group. If no node has them, the engine's error says more than a pending task would.
 func (v Destination) WithSources(
 	snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, members ...*cluster.Service,
@@ -66,14 +92,15 @@ func (v Destination) WithSources(
 		paths = append(paths, bindsource.Needed(snap, member, &member.Spec.TaskTemplate)...)
 	}
 	at := nodesWithSources(snap, s, &t.Spec, paths)
-	if len(at.have) == 0 || len(at.lack) == 0 {
+	canStart := slices.ContainsFunc(slices.Concat(at.have, at.mayHave), keepsTasks)
+	if isNowhere := !canStart && len(at.have) == 0; isNowhere || len(at.lack) == 0 {
 		return v
 	}
 	v.MissingPaths = list(at.missing)
 	for _, n := range at.lack {
 		v.Avoid = append(v.Avoid, "node.id!="+n.ID)
 	}
-	if !slices.ContainsFunc(at.have, keepsTasks) {
+	if !canStart {
 		n, state := at.have[0], "down"
 		if n.Spec.Availability == swarm.NodeAvailabilityDrain {
 			state = "drained"
@@ -83,7 +110,7 @@ func (v Destination) WithSources(
 	return v
 }
 
-// onlyOn returns the paths without which a service cannot leave a node: either those that can move, or the others.
+// onlyOn returns a service's paths that only this node is known to have: either those that can move, or the others.
 func onlyOn(snap *cluster.Snapshot, s *cluster.Service, node string, movable bool) []string {
 	paths := slices.DeleteFunc(bindsource.Needed(snap, s, &s.Spec.TaskTemplate), func(path string) bool {
 		return isListed(snap, s.Spec.Labels[stacklabel.Key], path) != movable
@@ -93,5 +120,5 @@ func onlyOn(snap *cluster.Snapshot, s *cluster.Service, node string, movable boo
 	if !slices.Contains(at.have, snap.Node(node)) || slices.ContainsFunc(at.have, isAlternative) {
 		return nil
 	}
-	return at.missing
+	return union(at.missing, at.unknown)
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
@@ -17,16 +16,7 @@ import (
 // directories as host data.
 func PinnedTo(snap *cluster.Snapshot, node string) []string {
 	unlisted := func(s *cluster.Service) []string { return UnlistedOn(snap, &s.Spec, node) }
-	unmanaged := func(s *cluster.Service) []string {
-		if len(unlisted(s)) > 0 {
-			return nil
-		}
-		return onlyOn(snap, s, node, false)
-	}
-	return slices.Concat(
-		pathSentences(snap, node, unlisted, "to make it movable, upgrade all nodes and deploy the stack again"),
-		pathSentences(snap, node, unmanaged, "copy it to another node, or, to make it movable, add '"+
-			settings.BackupInclude.Label+": PATH' to deploy.labels and deploy the stack again"))
+	return pathSentences(snap, node, unlisted, "to make it movable, upgrade all nodes and deploy the stack again")
 }
 
 // pathWarnings returns sentences about all services that a drain or removal of a node leaves without their host paths.
@@ -47,7 +37,15 @@ func pathWarnings(snap *cluster.Snapshot, node string) []string {
 	}
 	advice := "to take it along, drain the node with --move-volumes while it is up; if the node is lost, run " +
 		FromBackup("VOLUME") + " for each path's volume, as 'miniswarm backup --check FILE' lists them"
-	return append(PinnedTo(snap, node), pathSentences(snap, node, listed, advice)...)
+	unmanaged := func(s *cluster.Service) []string {
+		if len(UnlistedOn(snap, &s.Spec, node)) > 0 {
+			return nil
+		}
+		return onlyOn(snap, s, node, false)
+	}
+	return slices.Concat(PinnedTo(snap, node), pathSentences(snap, node, listed, advice),
+		pathSentences(snap, node, unmanaged,
+			"no other available node is known to have it, so provide it on one, or remove the mount"))
 }
 
 func pathSentences(

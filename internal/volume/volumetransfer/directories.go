@@ -86,7 +86,7 @@ func (p *preflight) checkBindSources(c volumeSet, to string) error {
 			arrives := slices.ContainsFunc(u.task.HostData, func(h cluster.HostData) bool {
 				return hostdata.IsWithin(path, h.Path) && slices.Contains(c.volumes, h.Volume)
 			})
-			if u.active && !arrives && bindsource.IsMissing(p.snap.Node(to), path) {
+			if u.active && !arrives && bindsource.Is(bindsource.Missing, p.snap.Node(to), path) {
 				return apierror.Conflict("%s mounts %s, which %s lacks; copy it there, or choose another node",
 					u.name(), path, p.name(to))
 			}

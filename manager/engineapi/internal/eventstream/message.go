@@ -2,7 +2,6 @@ package eventstream
 
 import (
 	"reflect"
-	"slices"
 	"strconv"
 	"time"
 
@@ -42,7 +41,7 @@ func MessageFor(ev *cluster.Event, now time.Time) (m events.Message, ok bool) {
 			m.Actor.Attributes["name"] = o.Description.Hostname
 		}
 		if old, ok := ev.Old.(*cluster.Node); ok && ev.New != nil {
-			if onlyVolumesDiffer(old, o) {
+			if onlyReportsDiffer(old, o) {
 				return m, false
 			}
 			addNodeChanges(m.Actor.Attributes, old, o)
@@ -70,13 +69,13 @@ func MessageFor(ev *cluster.Event, now time.Time) (m events.Message, ok bool) {
 	return m, true
 }
 
-// onlyVolumesDiffer reports whether a node has changed in nothing but its report of volumes, which clients do not see.
-func onlyVolumesDiffer(old, new *cluster.Node) bool {
+// onlyReportsDiffer reports whether a node has changed only in its volumes or bind sources, which clients do not see.
+func onlyReportsDiffer(old, new *cluster.Node) bool {
 	a, b := *old, *new
 	a.Meta = b.Meta
 	a.Description, b.Description = bindsource.With(a.Description, ""), bindsource.With(b.Description, "")
 	a.Description, b.Description = cluster.WithVolumes(a.Description, nil), cluster.WithVolumes(b.Description, nil)
-	return !slices.Equal(old.Volumes(), new.Volumes()) && reflect.DeepEqual(a, b)
+	return !reflect.DeepEqual(old.Description, new.Description) && reflect.DeepEqual(a, b)
 }
 
 // addChange adds the old and new value of an attribute that has changed.
