@@ -14,7 +14,8 @@ import (
 func taskOnBridge() *cluster.Task {
 	task := &cluster.Task{}
 	task.Spec.ContainerSpec = &swarm.ContainerSpec{Image: "web", Labels: map[string]string{
-		cluster.LabelNodeNetworks: `{"Networks":[{"Target":"proxy","Aliases":["web"]}],"Service":"web","Expose":[81]}`,
+		cluster.LabelNodeNetworks: `{"Networks":[{"Target":"proxy","Aliases":["web"]}],"Service":"web","Expose":[81],
+			"Addresses":{"proxy":{"IPv6Address":"fd00::2"}}}`,
 	}}
 	return task
 }
@@ -42,6 +43,9 @@ func TestNodeNetworkShowsOnlyReplicasToProxies(t *testing.T) {
 	labels := c.Config.Labels
 	if !isExposed || labels["traefik.docker.network"] != "proxy" || labels["com.docker.compose.service"] != "web" {
 		t.Errorf("the replica is %+v", c.Config)
+	}
+	if fixed := c.Networks[0].Endpoint.IPAMConfig; fixed == nil || fixed.IPv6Address != "fd00::2" {
+		t.Errorf("the replica's addresses are %+v", fixed)
 	}
 	task.OneOff = &cluster.OneOff{}
 	c, err = docker.Translate(task, docker.Node{}, nil)

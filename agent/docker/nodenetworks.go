@@ -65,6 +65,7 @@ func joinNodeNetworks(c *Container, t *cluster.Task) (attachments []swarm.Networ
 		if t.OneOff == nil {
 			containerName := fmt.Sprintf("%s-%s-%d", m.Project, m.Service, max(t.Slot, 1))
 			endpoint.Aliases = append(n.Aliases, containerName, t.ServiceAnnotations.Name)
+			endpoint.IPAMConfig = m.Addresses[n.Target]
 		}
 		c.Networks = append(c.Networks, Connection{Network: n.Target, Endpoint: endpoint})
 		attachments = append(attachments, swarm.NetworkAttachment{Network: swarm.Network{Spec: local}})

@@ -22,7 +22,7 @@ func (c *Controller) forwardServiceNames(want *Container, n Node, networks map[s
 		return
 	}
 	membership := nodenetwork.Of(&c.task.Spec)
-	names := membership.Peers
+	names := strings.Fields(c.task.ServiceAnnotations.Labels[nodenetwork.LabelPeers])
 	for _, a := range c.task.NetworksAttachments {
 		for _, name := range c.rt.ServiceNames(a.Network.ID) {
 			names = append(names, name, strings.ToLower(name)) // links are case-sensitive

@@ -17,7 +17,7 @@ services:
     environment: {VERSION: web}
     ports: ["8080:8000", {target: 8000, published: 8082, mode: host}]
     volumes: ["rows:/rows"]
-    networks: {default: {}, edge: {aliases: [www]}}
+    networks: {default: {}, edge: {aliases: [www], ipv4_address: 172.29.7.200}}
   solo:
     <<: *all
     environment: {VERSION: solo}
@@ -25,7 +25,7 @@ services:
     ports: ["8081:8000"]
     networks: [edge]
   worker: {<<: *all, networks: [default, edge]}
-  db: {<<: *all, environment: {VERSION: ours}, depends_on: [web]}
+  db: {<<: *all, container_name: sql, environment: {VERSION: ours}, depends_on: [web]}
 networks: {default: {internal: true}, edge: {external: true, name: a.edge}}
 volumes: {rows: {}}
 `
@@ -54,9 +54,9 @@ get() { docker exec $(docker ps -q -f name=$1) /witness get http://$2:8000/ | gr
 	}
 	expectConnected := func() {
 		t.Helper()
-		await("vm2", `for name in web site www blog-web-1; do get neighbor $name web; done; get neighbor solo solo
+		await("vm2", `for name in web site www blog-web-1 172.29.7.200; do get neighbor $name web; done; get neighbor solo solo
 for from in blog_web blog_solo blog_worker; do get $from neighbor theirs; done
-get blog_web db ours; get blog_worker db ours; get blog_worker web web; get blog_solo web web`)
+get blog_web db ours; get blog_web sql ours; get blog_worker db ours; get blog_worker web web; get blog_solo web web`)
 		for _, addr := range []string{
 			c.addr("vm1", 8080), c.addr("vm2", 8080), c.addr("vm1", 8081), c.addr("vm2", 8081), c.addr("vm2", 8082),
 		} {
@@ -64,24 +64,30 @@ get blog_web db ours; get blog_worker db ours; get blog_worker web web; get blog
 		}
 	}
 
+	const create = "docker network create --subnet 172.29.7.0/24 a.edge"
 	const deploy = "miniswarm stack deploy blog"
 	expectParts(t, on("vm1", "! "+deploy), "miniswarm network create", "docker network create a.edge")
-	on("vm2", "docker network create a.edge; docker run -d --restart always --name neighbor --network a.edge "+
-		"--network-alias db -e VERSION=theirs "+c.witness+":1")
+	on("vm2", create+"; docker run -d --restart always --name neighbor --network a.edge "+
+		"--network-alias db --network-alias sql -e VERSION=theirs "+c.witness+":1")
 	c.startSSHForKeys(t)
 	c.giveKey(t, "ci", "--deploy", "blog")
 	expectParts(t, on("vm1", "! miniswarm --host ssh://ci stack deploy blog"), "deploy keys cannot")
 	on("vm1", deploy+" --dry-run")
-	expectNone(t, on("vm1", deploy), "Traefik sees")
+	expectNone(t, on("vm1", deploy), "Traefik sees", "ignored")
+	expectParts(t, on("vm1", "! miniswarm service scale blog_web=2"), "fixed address")
 	expectConnected()
-	expectParts(t, on("vm1", "miniswarm service run blog_solo get http://neighbor:8000/"), "theirs")
+	expectParts(t, on("vm1", "miniswarm service run blog_web get http://neighbor:8000/"), "theirs")
 	expectNone(t, on("vm2", composeProgram+" -p blog ps -a; "+composeProgram+" -p blog stop"), "blog_web")
 	for _, command := range []string{"update --force blog_solo", "run blog_solo say hello"} {
 		expectParts(t, on("vm1", "! miniswarm --host ssh://ci service "+command), "deploy keys may not")
 	}
 
-	expectNone(t, on("vm1", "docker network create a.edge; "+deploy), "Updat")
+	expectNone(t, on("vm1", create+"; "+deploy), "Updat")
 	expectNone(t, on("vm1", "miniswarm --host ssh://ci stack deploy blog"), "Updat")
+	containers := on("vm2", "docker ps -q -f name=blog_w")
+	on("vm1", "sed -i 's/^services:/&\\n  extra: *all/' compose.yml; miniswarm --host ssh://ci stack deploy blog")
+	on("vm1", deploy+"; sed -i /extra:/d compose.yml; "+deploy+" --prune")
+	expectParts(t, on("vm2", "docker ps -q -f name=blog_w"), containers)
 	expectParts(t, on("vm1", "! miniswarm stack deploy other"), "each of vm1, vm2", "node.hostname==")
 	const needs = "needs the bridge network a.edge of "
 	expectParts(t, on("vm1", "! miniswarm volume move blog_rows vm1"), needs+"vm2")
@@ -102,7 +108,7 @@ get blog_web db ours; get blog_worker db ours; get blog_worker web web; get blog
 	}
 	expectParts(t, on("vm1", "miniswarm recover --all --from backup --key-file key || true"),
 		needs+"its old node; run 'docker network create a.edge'")
-	on("vm1", "docker network create a.edge || true; "+deploy)
+	expectNone(t, on("vm1", create+" || true; "+deploy), "no longer waits")
 	await("vm1", "get blog_solo site web")
 
 	on("vm1", "miniswarm network create shared; sed -i s/a.edge/shared/ compose.yml; "+deploy)

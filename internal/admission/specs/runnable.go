@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -82,6 +83,13 @@ func mountProblem(m mount.Mount) string {
 	return ""
 }
 
+// mayOverlap reports whether two tasks of a service may run on a node at once.
+func mayOverlap(spec swarm.ServiceSpec) bool {
+	startsFirst := func(c *swarm.UpdateConfig) bool { return c != nil && c.Order == swarm.UpdateOrderStartFirst }
+	isScaled := volumeplace.Concurrency(&spec) > 1 || spec.Labels[cluster.LabelAutoscale] != ""
+	return isScaled || startsFirst(spec.UpdateConfig) || startsFirst(spec.RollbackConfig)
+}
+
 // validateLabels checks the labels of a service that are settings.
 func validateLabels(spec swarm.ServiceSpec) error {
 	err := cmp.Or(settings.Validate(settings.Service, spec.Labels), members.CheckLabel(&spec),
@@ -89,8 +97,11 @@ func validateLabels(spec swarm.ServiceSpec) error {
 	if err != nil {
 		return apierror.InvalidSetting.Mark(httpapi.InvalidArgumentf("%v", err))
 	}
-	if _, err := nodenetwork.Parse(spec.TaskTemplate.ContainerSpec); err != nil {
+	if m, err := nodenetwork.Parse(spec.TaskTemplate.ContainerSpec); err != nil {
 		return httpapi.InvalidArgumentf("%v", err)
+	} else if len(m.Addresses) > 0 && mayOverlap(spec) {
+		return httpapi.InvalidArgumentf("only one container can have the fixed address on the %s: use one replica and "+
+			"the order stop-first, or remove ipv4_address and ipv6_address", m)
 	}
 	// The label is meant to keep a service from the cluster's API, and would not.
 	if spec.TaskTemplate.ContainerSpec.Labels[cluster.LabelSocket] == "" && spec.Labels[cluster.LabelSocket] != "" {

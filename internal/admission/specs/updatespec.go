@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
@@ -244,7 +245,7 @@ func SameMeaning(a, b swarm.ServiceSpec) bool {
 // derivedLabels are those that a deployment computes from the Compose files. They differ between versions.
 var derivedLabels = []string{
 	readiness.LabelExpose, cluster.LabelMaybeInit, cluster.LabelPlacementGroup, volumeplace.LabelLinked,
-	volumeplace.LabelSharers, cluster.LabelHostData, replicadata.LabelHostname,
+	volumeplace.LabelSharers, cluster.LabelHostData, replicadata.LabelHostname, nodenetwork.LabelPeers,
 }
 
 // WithoutDerivedLabels returns a spec for comparisons in which an upgrade must not count as a change.

@@ -7,11 +7,13 @@
 package nodenetwork
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -25,9 +27,13 @@ type Membership struct {
 	Project, Service string
 	// Expose has the TCP ports of that Compose key.
 	Expose []int `json:",omitempty"`
-	// Peers are names of the stack's services. Containers of other projects on the bridge must not hide them.
-	Peers []string `json:",omitempty"`
+	// Addresses has the fixed addresses, by network.
+	Addresses map[string]*network.EndpointIPAMConfig `json:",omitempty"`
 }
+
+// LabelPeers has the names of the stack's services, separated by spaces. Other projects on the bridge must not hide
+// them, even before those services exist. It is a service label, so that a change replaces no task.
+const LabelPeers = "io.miniswarm.peers"
 
 // Parse reads the label of a container, which may be nil or have none.
 func Parse(c *swarm.ContainerSpec) (m Membership, err error) {
@@ -78,6 +84,15 @@ func Pin(nodeID string) string { return pinPrefix + nodeID }
 // IsPin reports whether one of a task's constraints is its pin.
 func IsPin(task *swarm.TaskSpec, constraint string) bool {
 	return cluster.HasNodeNetworks(task.ContainerSpec) && strings.HasPrefix(constraint, pinPrefix)
+}
+
+// WithoutPin returns a task's other constraints. Only they may send it away from its data.
+func WithoutPin(task *swarm.TaskSpec) []string {
+	all := cmp.Or(task.Placement, &swarm.Placement{}).Constraints
+	if i := slices.Index(all, Pin(NodeOf(task))); i >= 0 { // the user may have written the same one
+		return slices.Concat(all[:i], all[i+1:])
+	}
+	return all
 }
 
 // NodeOf returns the id of the node in a task's pin, or "".

@@ -23,9 +23,13 @@ const maxScannedFile = 256 << 10
 func (s *Stack) noteAssumptions() {
 	keys, owners := sortedKeys(s.services), make(map[string]string) // by static address
 	for _, key := range keys {
-		for _, n := range mapping(s.services[key].raw["networks"]) {
+		for network, n := range mapping(s.services[key].raw["networks"]) {
 			for _, field := range []string{"ipv4_address", "ipv6_address"} {
-				if address, _ := mapping(n)[field].(string); address != "" {
+				path := strings.Join([]string{"services", key, "networks", network, field}, ".")
+				i := slices.IndexFunc(s.Notes, func(n Note) bool { return n.Path == path })
+				if i >= 0 && s.networks[network].External {
+					s.Notes[i].Text = "applies only if the external network is a node's bridge"
+				} else if address, _ := mapping(n)[field].(string); address != "" {
 					owners[address] = key
 				}
 			}

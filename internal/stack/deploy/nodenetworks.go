@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // This file looks on the nodes for the external networks that the cluster lacks; see package nodenetwork.
@@ -27,6 +28,9 @@ func (d *deployment) readNodeNetworks(ctx context.Context) error {
 	for _, spec := range d.declared {
 		if slices.ContainsFunc(spec.TaskTemplate.Networks, d.isNodeNetwork) {
 			q.Constraints[spec.Name] = constraintsOf(&spec)
+			for _, s := range []swarm.Service{{Spec: spec}, d.deployed[spec.Name]} {
+				q.Volumes = append(q.Volumes, volumeplace.Names(volumeplace.Sample(&cluster.Service{Service: s}, 1), nil)...)
+			}
 		}
 	}
 	if len(q.Constraints) == 0 {
@@ -52,6 +56,10 @@ func (d *deployment) joinNodeNetworks(spec *swarm.ServiceSpec, m nodenetwork.Mem
 	}
 	task := &spec.TaskTemplate
 	task.Networks = slices.DeleteFunc(task.Networks, d.isNodeNetwork)
+	spec.Labels[nodenetwork.LabelPeers] = strings.Join(d.namesOn(task.Networks), " ")
+	if node.Networks == nil { // as for a deploy key, which may add services, but not change this one
+		spec.Labels[nodenetwork.LabelPeers] = d.deployed[spec.Name].Spec.Labels[nodenetwork.LabelPeers]
+	}
 	task.ContainerSpec.Labels[cluster.LabelNodeNetworks] = m.Label()
 	task.Placement.Constraints = append(slices.Clip(task.Placement.Constraints), nodenetwork.Pin(node.ID))
 }
@@ -68,29 +76,30 @@ func (f *facts) isNodeNetwork(a swarm.NetworkAttachmentConfig) bool {
 // membership returns the label for a declared service. It has no networks if the service needs no label.
 func (f *facts) membership(spec swarm.ServiceSpec) (m nodenetwork.Membership) {
 	key := f.key(spec.Name)
-	var overlays []string
+	m.Project, m.Service, m.Expose = f.name, key, compose.ExposedPorts(f.stack, key)
+	m.Addresses = make(map[string]*network.EndpointIPAMConfig)
 	for _, a := range spec.TaskTemplate.Networks {
 		if f.isNodeNetwork(a) {
-			m.Networks = append(m.Networks, compose.OnNodeNetwork(f.stack, key, a))
-		} else {
-			overlays = append(overlays, a.Target)
-		}
-	}
-	if len(m.Networks) == 0 {
-		return m
-	}
-	m.Project, m.Service, m.Expose = f.name, key, compose.ExposedPorts(f.stack, key)
-
-	// The agent knows the names of existing services. So the list need not grow later, which would replace the tasks.
-	was := nodenetwork.Of(new(f.deployed[spec.Name].Spec.TaskTemplate))
-	isShared := func(a swarm.NetworkAttachmentConfig) bool { return slices.Contains(overlays, a.Target) }
-	for _, peer := range f.declared {
-		isLater := len(was.Networks) > 0 && !slices.Contains(was.Peers, f.key(peer.Name))
-		if !isLater && slices.ContainsFunc(peer.TaskTemplate.Networks, isShared) {
-			m.Peers = append(m.Peers, f.key(peer.Name))
+			a = compose.OnNodeNetwork(f.stack, key, a)
+			m.Networks = append(m.Networks, a)
+			if fixed := compose.FixedAddresses(f.stack, key, a.Target); fixed != nil {
+				m.Addresses[a.Target] = fixed
+			}
 		}
 	}
 	return m
+}
+
+// namesOn returns the names that the stack's services have on some networks.
+func (f *facts) namesOn(networks []swarm.NetworkAttachmentConfig) (names []string) {
+	for _, peer := range f.declared {
+		for _, a := range peer.TaskTemplate.Networks {
+			if slices.ContainsFunc(networks, func(n swarm.NetworkAttachmentConfig) bool { return n.Target == a.Target }) {
+				names = append(names, compose.OnNodeNetwork(f.stack, f.key(peer.Name), a).Aliases...)
+			}
+		}
+	}
+	return names
 }
 
 // networkNode returns the node whose networks a service joins. An error continues a sentence about m.Networks[at].
@@ -120,9 +129,20 @@ func (f *facts) networkNode(service string, m nodenetwork.Membership) (node api.
 	}
 	if len(nodes) > 1 {
 		return node, 0, fmt.Errorf("is a separate bridge on each of %s; choose the node of %s, for example with:\n"+
-			"    deploy: {placement: {constraints: [node.hostname==%s]}}", nodeNames(nodes), service, nodes[0].Name)
+			"    deploy: {placement: {constraints: [node.hostname==%s]}}", nodeNames(nodes), service, f.likelyNode(nodes))
 	}
 	return nodes[0], 0, nil
+}
+
+// likelyNode names the node with the Compose project or else the data, or returns a placeholder.
+func (f *facts) likelyNode(nodes []api.NodeSources) string {
+	if projects := f.underCompose.Projects; len(projects) == 1 {
+		return projects[0].Node
+	}
+	if nodes = nodesWhere(nodes, func(n api.NodeSources) bool { return len(n.Volumes) > 0 }); len(nodes) == 1 {
+		return nodes[0].Name
+	}
+	return "NODE"
 }
 
 // whyNoNode explains why no node can give a service the network with that name.

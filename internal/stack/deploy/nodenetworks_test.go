@@ -9,6 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
 func TestNodeOfBridgeNetwork(t *testing.T) {
@@ -21,7 +22,7 @@ func TestNodeOfBridgeNetwork(t *testing.T) {
 	}{
 		"one":                  {vm1: lacks, vm2: has, want: "runs on vm2"},
 		"other node down":      {vm2: has, want: "runs on vm2"},
-		"several":              {vm1: has, vm2: has, want: "node.hostname==vm1"},
+		"several":              {vm1: has, vm2: has, want: "node.hostname==NODE"},
 		"settled":              {vm1: has, vm2: has, excluded: "vm1", want: "runs on vm2"},
 		"excluded":             {vm1: has, vm2: lacks, excluded: "vm1", want: "is a bridge on vm1"},
 		"unchecked":            {vm1: lacks, want: "older than 0.9: vm2"},
@@ -54,5 +55,39 @@ func TestNodeOfBridgeNetwork(t *testing.T) {
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestBridgeAdviceNamesTheProjectOrTheData(t *testing.T) {
+	f := &facts{}
+	for _, name := range []string{"vm1", "vm2", "vm3"} {
+		f.networkNodes = append(f.networkNodes,
+			api.NodeSources{Name: name, Services: []string{"web"}, Networks: map[string]string{"proxy": "bridge"}})
+	}
+	f.networkNodes[1].Volumes = []string{"rows"}
+	m := nodenetwork.Membership{Networks: []swarm.NetworkAttachmentConfig{{Target: "proxy"}}}
+	for want, projects := range map[string][]api.ComposeProject{"==vm2": nil, "==vm3": {{Node: "vm3"}}} {
+		f.underCompose.Projects = projects
+		if _, _, err := f.networkNode("web", m); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
+func TestTakeoverKeepsBridgeWithDot(t *testing.T) {
+	const file = "services: {web: {image: web}}\nnetworks: {default: {external: true, name: a.edge}}"
+	stack, err := compose.Load(compose.Options{
+		Name: "s", Dir: t.TempDir(), Files: []compose.File{{Name: "compose.yaml", Text: []byte(file)}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	specs, err := stack.Specs("s")
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := &facts{name: "s", stack: stack, specs: specs, declared: specs.Services}
+	if got := strings.Join(f.externalNetworkNames(), " "); got != "a.edge" {
+		t.Errorf("got %s", got)
 	}
 }

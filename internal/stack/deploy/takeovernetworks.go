@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 )
 
@@ -23,7 +24,7 @@ func (f *facts) configuredSubnets() (subnets []string) {
 func (f *facts) externalNetworkNames() (names []string) {
 	for _, o := range f.externalObjects() {
 		if o.kind == "network" {
-			names = append(names, o.name)
+			names = append(names, compose.EngineName(f.stack, o.name))
 		}
 	}
 	return names

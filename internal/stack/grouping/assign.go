@@ -91,7 +91,8 @@ func Assign(snap *cluster.Snapshot, d Deployment, now time.Time) Result {
 		return a.Result
 	}
 	omitted := omittedMembers(snap, services, d.Removed)
-	if mounts+len(omitted) == 0 {
+	hasBridge := func(s *cluster.Service) bool { return cluster.HasNodeNetworks(s.Spec.TaskTemplate.ContainerSpec) }
+	if mounts+len(omitted) == 0 && !slices.ContainsFunc(services, hasBridge) { // an image's volume needs no mount
 		return a.Result
 	}
 	a.volumes = volumeplace.IndexOf(snap)
@@ -130,11 +131,19 @@ func (a *assigner) membersOf(services []*cluster.Service, directories map[string
 		}
 		if MayJoin(&s.Spec) {
 			all = append(all, newMember(a.snap, s, directories[s.Spec.Name]))
+		} else if why := a.volumes.AwayFromBridge(a.snap, s, s); why != "" {
+			a.refuse(s.Spec.Name, "%s", why)
 		}
 	}
 	for _, c := range byData(all) {
 		eligible := c.eligible() // a constraint of one service moves all that share its directory
 		for _, m := range c.members {
+			for _, owner := range c.members {
+				if why := a.volumes.AwayFromBridge(a.snap, m.Service, owner.Service); why != "" {
+					a.refuse(m.name(), "%s", why)
+					break
+				}
+			}
 			for _, dir := range m.directories {
 				m.locations = append(m.locations, a.locate(m, dir, eligible))
 			}

@@ -312,3 +312,37 @@ func TestReplicasOutsideAGroupPreferTheirData(t *testing.T) {
 	w.deploy("cache env=2")
 	w.expect("cache:1")
 }
+
+func TestBridgeLeavesNoDataBehind(t *testing.T) {
+	for _, c := range []struct{ before, after string }{
+		{"db volume=v", "db volume=v"},
+		{"db", "db"},
+		{"db volume=v", "new volume=v"},
+		{"db volume=v on=node1", "new volume=v"},
+		{"db volume=v{{.Task.Slot}}", "db volume=v{{.Task.Slot}}"},
+		{"db volume=v", "db volume=v volume=w | web volume=w"},
+	} {
+		t.Run(c.after, func(t *testing.T) {
+			w := newWorld(t)
+			if w.deploy(c.before); c.before == "db" {
+				w.giveReplicaData("db")
+			}
+			w.says(w.deploy(c.after+" bridge="+w.node("node2").ID), "needs the bridge network proxy of node2")
+			w.expect("db:1")
+			w.says(w.deploy(c.after+" bridge="+w.node("node1").ID), "")
+		})
+	}
+}
+
+func TestBridgeWaitsForData(t *testing.T) {
+	w := newWorld(t)
+	w.deploy("db volume=v")
+	pinned := "db volume=v bridge=" + w.node("node2").ID
+	w.update(pinned)
+	if w.run(time.Minute); strings.Contains(w.layout(), "2") {
+		t.Fatal("db has started empty")
+	}
+	w.moveVolumes("node1", "node2")
+	w.deploy(pinned)
+	w.expect("db:2")
+}

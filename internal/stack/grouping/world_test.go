@@ -94,6 +94,9 @@ func parse(text string) (spec swarm.ServiceSpec) {
 			spec.Mode.Global = &swarm.GlobalService{}
 		case "on":
 			p.Constraints = append(p.Constraints, "node.hostname=="+value)
+		case "bridge":
+			c.Labels = map[string]string{cluster.LabelNodeNetworks: `{"Networks":[{"Target":"proxy"}]}`}
+			p.Constraints = append(p.Constraints, "node.id == "+value)
 		case "max":
 			p.MaxReplicas = n
 		case "gib":

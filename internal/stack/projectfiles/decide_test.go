@@ -68,6 +68,10 @@ func (w *world) deploy(services ...string) string {
 			if node, ok := strings.CutPrefix(word, "@"); ok {
 				s.TaskTemplate.Placement.Constraints = []string{"node.hostname==" + node}
 				continue
+			} else if node, ok := strings.CutPrefix(word, "bridge="); ok {
+				c.Labels = map[string]string{cluster.LabelNodeNetworks: `{"Networks":[{"Target":"proxy"}]}`}
+				s.TaskTemplate.Placement.Constraints = append(constraintsOf(&s), "node.id == "+node)
+				continue
 			} else if word == "cap_drop" {
 				c.CapabilityDrop = []string{"ALL"}
 				continue
@@ -322,6 +326,16 @@ func TestBindMountOfContentNamesSendFiles(t *testing.T) {
 		const advice = "their own copies are used, and changes do not roll out; to send yours, add --send-files"
 		if got := w.deploy(mounts); got != "bind" || strings.Contains(w.lines, advice) != want {
 			t.Errorf("%s: got %q, %s", mounts, got, w.lines)
+		}
+	}
+}
+
+func TestBridgeLeavesNoDirectoryBehind(t *testing.T) {
+	for words, isRefused := range map[string]bool{"bridge=vm1": true, "bridge=vm2": false, "@vm1 bridge=vm1": false} {
+		w := newWorld()
+		w.has["/srv/db"] = "vm2"
+		if got := w.deploy("/srv/db " + words); (got == "refused") != isRefused {
+			t.Errorf("%s: got %s: %s", words, got, w.lines)
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
 // This file pins a service to a node if only that node has a data directory that the service bind-mounts. A placement
@@ -26,6 +28,7 @@ func (p *Plan) pinServices() {
 	}
 	for i := range p.decisions {
 		d := &p.decisions[i]
+		p.checkBridge(d)
 		if d.fate == created && !isGlobal(d.service) {
 			d.node = p.nodeOfOverlap(d)
 		}
@@ -40,6 +43,24 @@ func (p *Plan) pinServices() {
 				"for example with 'miniswarm volume move %[2]s %[1]s'", d.node.Name, volume, names(nodes))
 		} else {
 			p.pins[d.service.Name] = d.node
+		}
+	}
+}
+
+// withoutBridge follows the name of a service that gets a bridge's node, to ask where it could run otherwise.
+const withoutBridge = " without bridge"
+
+// checkBridge refuses to leave a directory behind for the node of a bridge. The leader checks the mounted volumes.
+func (p *Plan) checkBridge(d *decision) {
+	if d.exists || !p.isData(d.bind) || hostdata.IsSystemPath(d.Source) {
+		return
+	}
+	holders := slices.Concat(filled(p.holdersOf(d.bind).excluded, d.Source),
+		p.nodesWithVolume(p.directoryVolumeName(d.Source)), p.nodesWithVolume(p.volumeName(d.Source)))
+	for _, n := range holders {
+		if meets(d.service.Name+withoutBridge)(n) && !meets(d.service.Name)(n) {
+			d.refuse("has data on %s, but the %s is on another node; bring the data there with 'miniswarm volume move', "+
+				"or copy it and add the constraint node.hostname==NODE", n.Name, nodenetwork.Of(&d.service.TaskTemplate))
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -124,6 +125,10 @@ func (p *Project) Question() api.SourcesRequest {
 		}
 		q.Volumes = append(q.Volumes, localVolumes(b.service)...)
 		q.Constraints[b.service.Name] = constraintsOf(b.service)
+		task := &b.service.TaskTemplate
+		if nodenetwork.NodeOf(task) != nodenetwork.NodeOf(&p.deployed(b.service).TaskTemplate) {
+			q.Constraints[b.service.Name+withoutBridge] = nodenetwork.WithoutPin(task)
+		}
 	}
 	for _, old := range p.Deployed {
 		q.Images = append(q.Images, cluster.KeptImages(&old.Spec.TaskTemplate)...)

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/template"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -30,7 +31,8 @@ func (d *decider) compare(s Service, replicas []api.ComposeContainer) {
 	}
 	d.compareCount(s, replicas)
 	d.compareImage(s, replicas)
-	for _, c := range replicas {
+	for i, c := range replicas {
+		d.compareName(s, c, i+1)
 		if c.Details == nil {
 			d.warn("health, settings, written files and other writers are not checked, because %s or the leader is "+
 				"older than 0.9", d.Project.Node)
@@ -47,6 +49,16 @@ func (d *decider) compare(s Service, replicas []api.ComposeContainer) {
 		}
 		if !slices.Equal(commandLine(wanted), commandLine(c.Details.Config)) {
 			d.differs(s, "another command")
+		}
+	}
+}
+
+// compareName reports a container name that other projects on a node's bridge can no longer use.
+func (d *decider) compareName(s Service, c api.ComposeContainer, slot int) {
+	m := nodenetwork.Of(&s.TaskTemplate)
+	for _, n := range m.Networks {
+		if c.Name != fmt.Sprintf("%s-%s-%d", m.Project, m.Service, slot) && !slices.Contains(n.Aliases, c.Name) {
+			d.differs(s, "the name %s will not resolve on network %s; to keep it, add it to the aliases", c.Name, n.Target)
 		}
 	}
 }

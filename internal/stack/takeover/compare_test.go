@@ -10,6 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
@@ -53,6 +54,13 @@ func writer(nodeID, image string, m api.ComposeMount) change {
 		b.OtherWriters = []api.ComposeProject{{Name: "old", NodeID: nodeID, Containers: []api.ComposeContainer{
 			{Service: "pg", Image: image, Running: true, Mounts: []api.ComposeMount{m}},
 		}}}
+	}
+}
+
+func onBridge(stack string) change {
+	return func(b *blog) {
+		label := fmt.Sprintf(`{"Networks":[{"Target":"proxy"}],"Project":%q,"Service":"db"}`, stack)
+		b.container("db").Labels = map[string]string{cluster.LabelNodeNetworks: label}
 	}
 }
 
@@ -109,6 +117,8 @@ func TestComparison(t *testing.T) {
 		"an excluded node":   {changes: []change{noFlag, twoNodes, constrained, writer("2", "postgres", rows)}},
 		"an accepted writer": {changes: []change{noFlag, deployed, writer("1", "postgres", rows)}},
 
+		"a kept name":   {changes: []change{onBridge("blog")}},
+		"a lost name":   {[]change{onBridge("new")}, said, "blog-db-1 will not resolve on network proxy"},
 		"written files": {[]change{func(b *blog) { b.db.Details.Written = []string{"/data"} }}, said, "to /data"},
 		"a slow diff":   {[]change{func(b *blog) { b.db.Details.WrittenError = "late" }}, said, "docker diff blog-db-1"},
 		"an old node":   {[]change{func(b *blog) { b.db.Details = nil }}, said, "older than 0.9"},

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -70,8 +71,10 @@ func (ix *Index) byVolumes(snap *cluster.Snapshot, s *cluster.Service, t *cluste
 	if !HasVolumes(t) {
 		return Destination{}
 	}
+	// The pin to a bridge's node is not the user's decision, so it has no say in which data is the task's.
+	constraints, _ := scheduler.ParseConstraints(nodenetwork.WithoutPin(&t.Spec))
 	d := decision{
-		Index: ix, snap: snap, service: s, task: t, constraints: parsed(&t.Spec),
+		Index: ix, snap: snap, service: s, task: t, constraints: constraints,
 		home: t.Labels[cluster.LabelVolumeNode], job: s.Spec.Mode.ReplicatedJob != nil,
 	}
 	for _, vol := range volumesOf(t, nil) {
@@ -509,7 +512,7 @@ func (d *decision) on(p Place) Destination {
 		v.Wait, v.Cause = d.lost(p), cluster.CauseVolumeLost
 	case d.missing(p.Node) != "":
 		v.Wait, v.Cause = d.missing(p.Node), cluster.CauseVolumeMissing
-	case !meets(n, d.constraints):
+	case !meets(n, parsed(&d.task.Spec)):
 		v.Wait = d.excluded(p)
 	}
 	return v

@@ -5,6 +5,9 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 // This file predicts where a service's replicas would go because of their local volumes, before a spec is stored.
@@ -64,6 +67,30 @@ func (ix *Index) StartsEmpty(snap *cluster.Snapshot, old, s *cluster.Service) st
 			return fmt.Sprintf("the new constraints would start %[1]s with an empty volume, because its data is in "+
 				"volume %[2]s; to move the data first, %[3]s; to start without it, run 'miniswarm service rm %[1]s' first",
 				s.Spec.Name, placesText(snap, []Place{left}), howToMove(old, left.Volume))
+		}
+	}
+	return ""
+}
+
+// AwayFromBridge says from which data of owner the pin of s keeps it, and what to do. It returns "" if there is none.
+func (ix *Index) AwayFromBridge(snap *cluster.Snapshot, s, owner *cluster.Service) string {
+	task := &s.Spec.TaskTemplate
+	pin := nodenetwork.NodeOf(task)
+	if pin == "" {
+		return ""
+	}
+	written, _ := scheduler.ParseConstraints(nodenetwork.WithoutPin(task))
+	places, next := ix.DataOf(snap, owner), Next(snap, s, SingleSlot(snap, s))
+	for _, v := range replicadata.Volumes(next) { // also those that a failover would give up
+		if v.HasData() && replicadata.IsSingle(s) {
+			places = append(places, Place{v.Name, replicadata.NodeOf(snap, next)})
+		}
+	}
+	for _, p := range places {
+		if n := snap.Node(p.Node); n != nil && n.ID != pin && meets(n, written) {
+			return fmt.Sprintf("needs the %s of %s, but the data is in volume %s; run 'miniswarm volume move %s %[2]s' "+
+				"first, or choose the data on %[2]s with the constraint node.hostname==%[2]s",
+				nodenetwork.Of(task), nodeName(snap, pin), placesText(snap, []Place{p}), p.Volume)
 		}
 	}
 	return ""

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
@@ -115,7 +116,7 @@ func Labels(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, slot []
 	// Only a change that comes after the loss was shown gives up the data.
 	waited := waitsForLostData(snap, record, home)
 	forced := t.Spec.ForceUpdate > record.Spec.ForceUpdate
-	changed := forced || !slices.Equal(constraintsOf(&t.Spec), constraintsOf(&record.Spec))
+	changed := forced || !slices.Equal(nodenetwork.WithoutPin(&t.Spec), nodenetwork.WithoutPin(&record.Spec))
 	// Between its runs, a job has no task that waits. A forced run begins at once, so it comes after the loss.
 	if forced && s.Spec.Mode.ReplicatedJob != nil && cluster.Terminal(record.Status.State) {
 		waited = waited || slices.ContainsFunc(Names(t, nil), func(name string) bool {

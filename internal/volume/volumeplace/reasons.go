@@ -123,7 +123,8 @@ func (d *decision) excluded(p Place) string {
 // howToMeet names the first of the task's constraints that the node does not meet, and how to fix that. There must be
 // one.
 func (d *decision) howToMeet(n *cluster.Node) string {
-	c := d.constraints[slices.IndexFunc(d.constraints, func(c scheduler.Constraint) bool { return !c.Matches(n) })]
+	all := parsed(&d.task.Spec)
+	c := all[slices.IndexFunc(all, func(c scheduler.Constraint) bool { return !c.Matches(n) })]
 	if label, ok := strings.CutPrefix(c.Key, "node.labels."); ok && c.Equal {
 		return fmt.Sprintf("make it meet %s with 'miniswarm node update --label-add %s=%s %s'", c, label, c.Value,
 			nodeName(d.snap, n.ID))
