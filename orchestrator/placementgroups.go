@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -48,7 +50,7 @@ func (x *pass) gatherGroups() {
 	}
 }
 
-// markSeparated marks for replacement the tasks that are not on their group's node, and reports whether there are any.
+// markSeparated marks for replacement the tasks that are not on their group's node, and reports whether any are left.
 // Followers are the members that no volume of their own pins to a node, except jobs.
 func (x *pass) markSeparated(members []*cluster.Service) (found bool) {
 	followers := slices.DeleteFunc(slices.Clone(members), func(s *cluster.Service) bool {
@@ -66,7 +68,14 @@ func (x *pass) markSeparated(members []*cluster.Service) (found bool) {
 	if data.Wait != "" {
 		return false
 	}
-	node := cmp.Or(data.Node, nodeOfTasks(tx, members))
+	node, isLeaving := data.Node, false
+	if node == "" {
+		node, isLeaving = nodeOfTasks(tx, members)
+	}
+	runsThere := func(t *cluster.Task) bool { return t.NodeID == node && t.Status.State == swarm.TaskStateRunning }
+	if isLeaving && !slices.ContainsFunc(plannedTasks(tx, members), runsThere) {
+		return node != "" // that node may lack the path too, so healthy replicas stay for now
+	}
 	for _, t := range plannedTasks(tx, followers) {
 		if !t.Wanted() || !t.Live() || t.NodeID == node {
 			continue
@@ -166,7 +175,7 @@ func groupNode(tx *draft, s *service, t *cluster.Task, preferred string) string 
 		return data.Node
 	}
 	members := tx.volumes.Members(tx.snap, s.group.GroupID)
-	if node := nodeOfTasks(tx, members); node != "" {
+	if node, _ := nodeOfTasks(tx, members); node != "" {
 		return node
 	}
 	candidates := []string{preferred, s.group.Node}
@@ -198,7 +207,7 @@ func groupNode(tx *draft, s *service, t *cluster.Task, preferred string) string 
 
 // nodeOfTasks returns the node where a group runs, "" if there is none. A node that lacks a member's path does not
 // count, unless leaving it could abandon data, or split the group because of constraints.
-func nodeOfTasks(tx *draft, members []*cluster.Service) string {
+func nodeOfTasks(tx *draft, members []*cluster.Service) (node string, isLeaving bool) {
 	tasks := plannedTasks(tx, members)
 	v := volumeplace.Destination{}.WithSources(tx.snap, members[0], volumeplace.Sample(members[0], 1), members...)
 	leavesData := func(t *cluster.Task) bool { return v.Avoids(t.NodeID) && volumeplace.HasVolumes(t) }
@@ -206,9 +215,11 @@ func nodeOfTasks(tx *draft, members []*cluster.Service) string {
 		return s.Spec.TaskTemplate.Placement != nil && len(s.Spec.TaskTemplate.Placement.Constraints) > 0
 	}
 	if !slices.ContainsFunc(tasks, leavesData) && !slices.ContainsFunc(members, hasConstraints) {
-		tasks = slices.DeleteFunc(tasks, func(t *cluster.Task) bool { return v.Avoids(t.NodeID) })
+		lacksPath := func(t *cluster.Task) bool { return v.Avoids(t.NodeID) }
+		isLeaving = slices.ContainsFunc(tasks, lacksPath)
+		tasks = slices.DeleteFunc(tasks, lacksPath)
 	}
-	return volumeplace.TaskNode(tx.snap, tasks)
+	return volumeplace.TaskNode(tx.snap, tasks), isLeaving
 }
 
 // membersTogether moves the members of each group up to its first one, so that no other service takes their room.

@@ -346,3 +346,14 @@ func TestBridgeWaitsForData(t *testing.T) {
 	w.deploy(pinned)
 	w.expect("db:2")
 }
+
+func TestAddedReplicasShareTheVolumeAtTheirBridge(t *testing.T) {
+	w := newWorld(t)
+	pinned := " volume=v bridge=" + w.node("node1").ID
+	w.write(parse("web replicas=2" + pinned))
+	w.expect("web:11")
+	w.write(parse("worker volume=v global"))
+	w.expect("web:11 worker:123")
+	w.write(parse("web replicas=3" + pinned))
+	w.expect("web:111 worker:123")
+}

@@ -39,7 +39,7 @@ func TestReplicasAvoidNodesWithoutTheirPaths(t *testing.T) {
 	w.says(w.drainWarnings("node2"), "web can run only on node2")
 }
 
-func TestGroupWaitsForThePathOfAMember(t *testing.T) {
+func TestGroupFollowsThePathOfAMember(t *testing.T) {
 	w := newWorld(t)
 	w.reportMissing("node1", "/a")
 	w.reportMissing("node2", "/a")
@@ -49,7 +49,7 @@ func TestGroupWaitsForThePathOfAMember(t *testing.T) {
 	}
 	w.expect("app:3 web:3")
 	w.setAvailability("node3", "drain")
-	w.expect("app:- web:-")
+	w.expect("app:1 web:-")
 	w.reportMissing("node2")
 	w.expect("app:2 web:2")
 }

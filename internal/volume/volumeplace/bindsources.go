@@ -93,6 +93,9 @@ func (v Destination) WithSources(
 	}
 	at := nodesWithSources(snap, s, &t.Spec, paths)
 	canStart := slices.ContainsFunc(slices.Concat(at.have, at.mayHave), keepsTasks)
+	if !canStart && len(members) > 0 {
+		return v.WithSources(snap, s, t) // no task waits for another member's path
+	}
 	if isNowhere := !canStart && len(at.have) == 0; isNowhere || len(at.lack) == 0 {
 		return v
 	}

@@ -469,7 +469,11 @@ func (d *decision) size(id string) (bytes int64) {
 // used now if there is one, and of these the largest.
 func (d *decision) unclaimed() (best Place, ok bool) {
 	var free, excluded []Place
+	bridgeNode := nodenetwork.NodeOf(&d.task.Spec)
 	for _, vol := range d.volumes {
+		if bridgeNode != "" && slices.Contains(d.claimants(d.snap, vol.name, bridgeNode), d.service.ID) {
+			continue // all replicas share that one
+		}
 		for _, id := range d.holders(d.snap, vol.name) {
 			switch n := d.snap.Node(id); {
 			case n == nil || slices.Contains(d.claimants(d.snap, vol.name, id), d.service.ID):
