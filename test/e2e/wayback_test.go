@@ -105,11 +105,16 @@ docker inspect -f '{{.Id}} {{with .NetworkSettings.Networks.blog_default}}{{.IPA
 	expectParts(t, p.shell("miniswarm stack rm --wait blog"), "ran db with another image")
 	p.shell("compose up -d")
 	p.expectDB("running unless-stopped")
-	expectParts(t, p.shell("! miniswarm service create --name blog_db --label com.docker.stack.namespace=blog "+
-		"--restart-condition none --mount src=blog_rows,dst=/rows "+c.witness+":1\nminiswarm service rm blog_db"),
-		"blog-db-1 of Docker Compose is running on the same data")
 	if after := p.shell(describe); after != before {
 		t.Errorf("got %s, want %s", after, before)
 	}
 	expectParts(t, p.shell("compose stop; ! miniswarm stack deploy"), "add --take-over")
+
+	// Not even a recreated container writes beside such a client's service.
+	create := "miniswarm service create --name blog_db --label com.docker.stack.namespace=blog " +
+		"--restart-condition none --mount src=blog_rows,dst=/rows " + c.witness + ":1"
+	expectParts(t, p.shell("compose up -d --force-recreate; miniswarm stack rm --wait blog; ! "+create),
+		"blog-db-1 of Docker Compose is running on the same data")
+	p.shell("compose stop; miniswarm service rm --wait blog_db; " + create)
+	p.expectDB("exited no")
 }

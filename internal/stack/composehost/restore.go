@@ -29,14 +29,14 @@ func (h Host) restoreAll(ctx context.Context, req takeover.RestoreRequest) (resu
 		if err != nil {
 			return nil, err
 		}
-		var p api.RestoredProject
-		if len(found) > 0 {
-			p.ComposeProject = found[0]
-		}
-		p.Containers = slices.DeleteFunc(p.Containers, func(c api.ComposeContainer) bool { return r.Containers[c.ID] == nil })
-		if len(p.Containers) == 0 || h.hasGoneBack(ctx, r) {
+		if len(found) == 0 {
 			_ = os.Remove(h.Records.file(r.Project)) // one that is left has no effect
 			continue
+		}
+		p := api.RestoredProject{ComposeProject: found[0]}
+		p.Containers = slices.DeleteFunc(p.Containers, func(c api.ComposeContainer) bool { return r.Containers[c.ID] == nil })
+		if len(p.Containers) == 0 || h.hasGoneBack(ctx, r) {
+			continue // the record stays for BeforeTask
 		}
 		if err := h.restore(ctx, r, &p, req); err != nil {
 			p.Problem = err.Error()
@@ -49,7 +49,7 @@ func (h Host) restoreAll(ctx context.Context, req takeover.RestoreRequest) (resu
 // restore performs the steps of the way back. Each may be repeated.
 func (h Host) restore(ctx context.Context, r record, p *api.RestoredProject, req takeover.RestoreRequest) error {
 	for _, c := range p.Containers {
-		if _, node := req.MovedData(c); node != "" {
+		if len(req.MovedData(c)) > 0 {
 			r.Containers[c.ID].HasMoved = true
 		}
 	}

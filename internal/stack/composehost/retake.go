@@ -82,15 +82,14 @@ func (h Host) BeforeTask(ctx context.Context, stack string, task container.Inspe
 				return err
 			}
 		}
-		for id, c := range r.Containers {
-			if task.Config.Labels[docker.LabelServiceName] != compose.ServiceName(stack, c.Service) {
-				continue
-			}
-			if old, err := h.Engine.Inspect(ctx, id); err == nil && old.State.Running && writeSameData(old, task) {
-				return fmt.Errorf("container %s of Docker Compose is running on the same data; stop it, or deploy "+
-					"with --take-over", path.Base(old.Name))
-			}
-			if c.OtherImage == "" && !h.haveSameFiles(ctx, c.Image, task.Image) {
+		isReplaced := func(key string) bool {
+			return task.Config.Labels[docker.LabelServiceName] == compose.ServiceName(stack, key)
+		}
+		if err := h.fencePredecessors(ctx, r.Project, isReplaced, task); err != nil {
+			return err
+		}
+		for _, c := range r.Containers {
+			if isReplaced(c.Service) && c.OtherImage == "" && !h.haveSameFiles(ctx, c.Image, task.Image) {
 				c.OtherImage, _, _ = strings.Cut(task.Config.Image, "@")
 				_ = h.Records.save(r) // a full disk must not keep the task from starting
 			}
@@ -99,10 +98,40 @@ func (h Host) BeforeTask(ctx context.Context, stack string, task container.Inspe
 	return nil
 }
 
-func writeSameData(a, b container.InspectResponse) bool {
-	return slices.ContainsFunc(b.Mounts, func(m container.MountPoint) bool {
-		return m.RW && writesAny(a.Mounts, []string{sourceOf(m)})
-	})
+// fencePredecessors makes sure that Compose's containers of a service, which may have been recreated, neither write to
+// a task's data now, nor start by themselves later.
+func (h Host) fencePredecessors(
+	ctx context.Context, project string, isReplaced func(key string) bool, task container.InspectResponse,
+) error {
+	var data []string
+	for _, m := range task.Mounts {
+		if m.RW {
+			data = append(data, sourceOf(m))
+		}
+	}
+	all, err := h.Engine.List(ctx, labelProject, project)
+	if err != nil {
+		return fmt.Errorf("list Docker Compose's containers: %w", err)
+	}
+	for _, c := range all {
+		isPredecessor := projectOf(c) != "" && c.Labels[labelOneOff] != "True" && isReplaced(c.Labels[labelService])
+		if !isPredecessor || !writesAny(c.Mounts, data) {
+			continue
+		}
+		old, err := h.Engine.Inspect(ctx, c.ID)
+		switch {
+		case err != nil:
+		case old.State.Running:
+			return fmt.Errorf("container %s of Docker Compose is running on the same data; stop it, or deploy "+
+				"with --take-over", path.Base(old.Name))
+		case !old.HostConfig.RestartPolicy.IsNone():
+			err = h.Engine.DisableRestart(ctx, c.ID)
+		}
+		if err != nil && !errdefs.IsNotFound(err) {
+			return fmt.Errorf("keep Docker Compose's container %.12s from starting: %w", c.ID, err)
+		}
+	}
+	return nil
 }
 
 // haveSameFiles compares layers, because Compose's labels give the same build another id.

@@ -243,7 +243,7 @@ func (r *release) undo(ctx context.Context, failure error, quiet bool) error {
 	err := r.limit.Run(ctx, func(ctx context.Context) error {
 		return r.waiter(ctx).AwaitMigrations(ctx, filterOf(r.stack), deployment.Done())
 	})
-	switch command := "'miniswarm stack rollback " + r.stack + "'"; {
+	switch command := r.undoCommand(); {
 	case ctx.Err() != nil, errors.Is(deployment.Err(), context.Canceled):
 		return timeout.Explained{Err: Interrupted("Nothing was rolled back; to do that, run " + command + ".")}
 	case err != nil:

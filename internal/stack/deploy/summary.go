@@ -171,8 +171,15 @@ func (r *release) whatContinues() string {
 		text = fmt.Sprintf("The deployment continues; 'miniswarm stack history %s' will show its outcome.", r.stack)
 	}
 	if r.rollsBack {
-		text += fmt.Sprintf("\nIt will not be rolled back automatically; for that, run 'miniswarm stack rollback %s'.",
-			r.stack)
+		text += fmt.Sprintf("\nIt will not be rolled back automatically; for that, run %s.", r.undoCommand())
 	}
 	return text
+}
+
+// undoCommand names what does the work of --rollback-on-failure.
+func (r *release) undoCommand() string {
+	if r.goBack != nil {
+		return "'miniswarm stack rm --wait " + r.stack + "', then 'docker compose start'"
+	}
+	return "'miniswarm stack rollback " + r.stack + "'"
 }

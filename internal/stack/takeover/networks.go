@@ -25,7 +25,7 @@ func (d *decider) planNetworks(p api.ComposeProject) {
 	d.Removed = ReplacedNetworks(p, d.ExternalNetworks)
 	for _, n := range d.Removed {
 		if len(n.Guests) > 0 {
-			d.refuse("network %s is also used by %s; to keep it, declare it under 'networks' in the Compose file as:\n"+
+			d.refuse("network %s is also used by %s; to keep it, give its key under 'networks' the value:\n"+
 				"    {name: %[1]s, external: true}", n.Name, strings.Join(n.Guests, ", "))
 		}
 	}

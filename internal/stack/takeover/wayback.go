@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
@@ -18,7 +19,7 @@ func WayBack(stack string, p api.ComposeProject) string {
 
 // HowToStart says what to do with a project that was restored.
 func HowToStart(p api.ComposeProject) string {
-	text := fmt.Sprintf("To go back to Docker Compose, run %s, with any --profile that you use.",
+	text := fmt.Sprintf("To go back to Docker Compose, run %s, with any other files and profiles that you use.",
 		composeCommand(p, "start"))
 	if slices.ContainsFunc(p.Containers, func(c api.ComposeContainer) bool { return c.StartsAtBoot }) {
 		text += " Its containers with 'restart: always' also start at the next boot, unless you remove them or " +
@@ -30,8 +31,9 @@ func HowToStart(p api.ComposeProject) string {
 // HowToRecreate says what to do with a project that was not restored.
 func HowToRecreate(stack string, p api.ComposeProject) string {
 	return fmt.Sprintf("%s was not restored. To go back to it, run 'miniswarm stack rm --wait %s' again, as an "+
-		"administrator. After a takeover by 0.8, move any moved volumes back, and run %s instead, which deletes what "+
-		"the containers wrote outside their mounts.", Title(p), stack, composeCommand(p, "up -d --force-recreate"))
+		"administrator. After a takeover by 0.8, move any moved volumes back, and run %s instead, with the files that "+
+		"you usually give Compose. That deletes what the containers wrote outside their mounts.",
+		Title(p), stack, composeCommand(p, "up -d --force-recreate"))
 }
 
 // composeCommand quotes a command for the project, and says where to run it. It names even a default file, because
@@ -50,30 +52,32 @@ func CheckRestore(p api.ComposeProject, req ReturnRequest) error {
 	if len(req.Remaining) > 0 {
 		return fmt.Errorf("the stack still has service %s", req.Remaining[0])
 	}
+	if moved := req.MovedData(p.Containers...); len(moved) > 0 {
+		return fmt.Errorf("its data has moved to %s, so DO NOT start it yet; deploy the stack again, and bring back %s "+
+			"with 'miniswarm volume move'", req.Moved[moved[0]], strings.Join(moved, ", "))
+	}
 	for _, c := range p.Containers {
 		for _, m := range c.Mounts {
 			if m.Lent {
 				return fmt.Errorf("the anonymous volume %s of %s has not been returned yet", m.Target, c.Service)
 			}
 		}
-		if volume, node := req.MovedData(c); node != "" {
-			return fmt.Errorf("the data of %s has moved to %s; move volume %s back with 'miniswarm volume move'",
-				c.Service, node, volume)
-		}
 	}
 	return nil
 }
 
-// MovedData returns a volume of the container that is on another node now, if there is one.
-func (req ReturnRequest) MovedData(c api.ComposeContainer) (volume, node string) {
-	for _, m := range c.Mounts {
-		for _, volume := range volumesWith(req.Stack, m) {
-			if node := req.Moved[volume]; node != "" {
-				return volume, node
+// MovedData returns the containers' writable volumes that are on another node now.
+func (req ReturnRequest) MovedData(containers ...api.ComposeContainer) (moved []string) {
+	for _, c := range containers {
+		for _, m := range c.Mounts {
+			for _, volume := range volumesWith(req.Stack, m) {
+				if req.Moved[volume] != "" && !m.ReadOnly && !slices.Contains(moved, volume) {
+					moved = append(moved, volume)
+				}
 			}
 		}
 	}
-	return "", ""
+	return moved
 }
 
 // volumesWith returns the names under which the cluster may have moved a mount's data.

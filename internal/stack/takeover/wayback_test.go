@@ -14,6 +14,9 @@ func TestOnlyCurrentAndUnusedDataIsRestored(t *testing.T) {
 	if err := CheckRestore(*b.project, moved("shop_rows")); err != nil {
 		t.Error(err)
 	}
+	if err := CheckRestore(*b.project, moved(hostdata.Name("blog", "/srv/blog/key"))); err != nil {
+		t.Errorf("a read-only path cannot move back once it is uploaded: %v", err)
+	}
 	for _, req := range []ReturnRequest{
 		{Remaining: []string{"blog_db"}}, moved("blog_rows"),
 		moved(hostdata.Name("blog", "/srv/blog/data")), moved(hostdata.Name("blog", "/srv/blog")),
