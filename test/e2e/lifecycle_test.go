@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/health/notify"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -242,8 +243,9 @@ func (w *lifecycle) takeStock(t *testing.T, step lifecycleStep, told int) client
 	if step.quiet && len(seen.failed) > 0 {
 		t.Errorf("%d requests have failed", len(seen.failed))
 	}
+	sawOutage := len(seen.failed) > 0 || seen.held >= notify.AlertDelay
 	for _, alert := range w.alertsSince(told) {
-		if step.harmless && len(seen.failed) == 0 && strings.Contains(alert.Key, w.name) {
+		if step.harmless && !sawOutage && strings.Contains(alert.Key, w.name) {
 			t.Errorf("the client has seen nothing, but the cluster has posted: %s", alert.Text)
 		}
 	}

@@ -37,7 +37,11 @@ type clientView struct {
 	written int
 	failed  []failedRequest
 	away    time.Duration // the longest wait for an acknowledgement
+	held    time.Duration // the sum of all waits above longWait
 }
+
+// longWait tells a request that was held for a replica from one that was only slow.
+const longWait = 3 * time.Second
 
 // cell returns the downtime in seconds, with the number of failed requests.
 func (v clientView) cell() string {
@@ -92,7 +96,11 @@ func (r *recordWriter) write(ctx context.Context) error {
 		return err
 	}
 	r.seen.written++
-	r.seen.away = max(r.seen.away, now.Sub(r.last)-r.pause)
+	wait := now.Sub(r.last) - r.pause
+	r.seen.away = max(r.seen.away, wait)
+	if wait > longWait {
+		r.seen.held += wait
+	}
 	r.acknowledged[n], r.last = now, now
 	r.inARow++
 	return nil

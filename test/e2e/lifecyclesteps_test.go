@@ -26,7 +26,7 @@ type lifecycleStep struct {
 	quiet bool
 	// A planned step stops containers. A request may fail only if it is in flight to one, or by an exception.
 	planned bool
-	// harmless steps break nothing, so they cause no alert unless the client sees a failure.
+	// harmless steps break nothing, so they cause no alert unless the client sees an outage.
 	harmless bool
 }
 
