@@ -54,7 +54,8 @@ get() { docker exec $(docker ps -q -f name=$1) /witness get http://$2:8000/ | gr
 	}
 	expectConnected := func() {
 		t.Helper()
-		await("vm2", `for name in web site www blog-web-1 172.29.7.200; do get neighbor $name web; done; get neighbor solo solo
+		await("vm2", `for name in web site www blog-web-1 172.29.7.200; do get neighbor $name web; done
+get neighbor solo solo
 for from in blog_web blog_solo blog_worker; do get $from neighbor theirs; done
 get blog_web db ours; get blog_web sql ours; get blog_worker db ours; get blog_worker web web; get blog_solo web web`)
 		for _, addr := range []string{

@@ -24,7 +24,8 @@ var (
 	NetworkFull    = code(NoAddress.format+" on network %s", `^could not find an available IP on network ([^,]+)`)
 	WaitsForVolume = code("waits for node %s, which has its volume %s: %s", `^waits for node `)
 	WaitsForGroup  = code("waits for node %s, which has its %s: %s", `^waits for node \S+, which has its placement group`)
-	WaitsForPath   = code("waits for node %s, which has its path %s: the node is %s, and the available nodes lack the path",
+	WaitsForPath   = code(
+		"waits for node %s, which has its path %s: the node is %s, and the available nodes lack the path",
 		`^waits for node \S+, which has its path `)
 	NoSuitableNode = code("no suitable node", `^no suitable node`)
 )
