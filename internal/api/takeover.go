@@ -70,7 +70,8 @@ type ComposeDetails struct {
 	// Files and EnvFiles are those of the command that created the container.
 	Files, EnvFiles     []string
 	Config, ImageConfig ComposeConfig
-	IsImageUntagged     bool
+	// HasLostTag is set if the name in the Compose file no longer leads to the container's image on its node.
+	HasLostTag bool
 	// Ports are as the Compose file declares them.
 	Ports       []swarm.PortConfig
 	FailedCheck *container.HealthcheckResult

@@ -33,7 +33,8 @@ func (h Host) addDetails(ctx context.Context, c *api.ComposeContainer, deadline 
 	if err != nil && !cerrdefs.IsNotFound(err) {
 		return fmt.Errorf("inspect its image: %w", err)
 	}
-	d.IsImageUntagged = len(image.RepoTags) == 0
+	tagged, _ := h.Engine.InspectImage(ctx, have.Config.Image) // it may have been removed
+	d.HasLostTag = tagged.ID != have.Image
 	if own := image.Config; own != nil {
 		d.ImageConfig = api.ComposeConfig{
 			Env: own.Env, Entrypoint: own.Entrypoint, Cmd: own.Cmd,

@@ -150,6 +150,7 @@ func (d *deployment) checkWithLeader(ctx context.Context) error {
 
 func (d *deployment) checkImages(ctx context.Context) error {
 	d.digests, d.hasDigests = d.queryRegistries(ctx), true
+	d.findUnavailableImages(ctx)
 	d.imageProblems = d.missingImages(ctx)
 	return ctx.Err()
 }

@@ -65,6 +65,8 @@ type facts struct {
 	// digests has the images that were looked up and found in their registries.
 	digests    map[string]string
 	hasDigests bool
+	// unavailable has the images of a takeover that their registries lack or deny.
+	unavailable []string
 	// clusterImages has the images stored in the cluster, if findPushed has had to list them.
 	clusterImages []api.Image
 

@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/localpath"
+	"github.com/miniswarm/miniswarm/internal/image/registryerror"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
@@ -96,11 +97,26 @@ func (p *planner) isLeftToTakeover(networkID string) bool {
 	return len(t.Refusals) > 0 || slices.ContainsFunc(t.Removed, isIt)
 }
 
+// findUnavailableImages tells a registry that refuses from one that fails now, but may yet serve a node.
+func (d *deployment) findUnavailableImages(ctx context.Context) {
+	for _, spec := range d.specs.Services {
+		image := spec.TaskTemplate.ContainerSpec.Image
+		if isUnresolved := d.needsLookup(spec) && d.digests[image] == ""; !d.TakeOver || !isUnresolved {
+			continue
+		}
+		_, err := d.env.Client().DistributionInspect(ctx, image, d.login(image))
+		if registryerror.IsFinal(err) {
+			d.unavailable = append(d.unavailable, image)
+		}
+	}
+}
+
 func (f *facts) imageFacts(spec swarm.ServiceSpec) takeover.Image {
 	name := spec.TaskTemplate.ContainerSpec.Image
 	return takeover.Image{
 		Digest: f.digests[name], IsBuilt: isStoredImage(name) || slices.Contains(f.unbuilt, name),
-		KeepsVersion: f.pullPolicy(spec.Name) != compose.PullAlways || f.ResolveImage == "never",
+		IsUnavailable: slices.Contains(f.unavailable, name),
+		KeepsVersion:  f.pullPolicy(spec.Name) != compose.PullAlways || f.ResolveImage == "never",
 	}
 }
 

@@ -88,7 +88,7 @@ func TestComparison(t *testing.T) {
 		"a dry run": {[]change{production, func(b *blog) { b.DryRun = true }},
 			refusedUnlessForced, "over --dry-run --env"},
 		"two reasons": {[]change{unhealthy, writer("1", "postgres", rows)}, refusedUnlessForced, "same image"},
-		"a lost tag": {[]change{func(b *blog) { b.db.Details.IsImageUntagged = true }},
+		"a lost tag": {[]change{func(b *blog) { b.db.Details.HasLostTag = true }},
 			refusedUnlessForced, "no digest"},
 		"chosen files": {changes: []change{production,
 			func(b *blog) { b.Input = Input{Files: []string{"stack.yml"}, EnvFiles: []string{"new.env"}} }}},
@@ -96,6 +96,7 @@ func TestComparison(t *testing.T) {
 
 		"the same digest":   {changes: []change{pulled, image("postgres:17", Image{Digest: oldDigest})}},
 		"a kept version":    {changes: []change{pulled, image("postgres", Image{Digest: newDigest, KeepsVersion: true})}},
+		"a local image":     {changes: []change{pulled, image("postgres", Image{IsUnavailable: true})}},
 		"a built image":     {changes: []change{pulled, image("blog_db", Image{IsBuilt: true})}},
 		"before the lookup": {changes: []change{pulled, early}},
 		"another tag":       {[]change{pulled, image("postgres:18", Image{})}, said, "postgres:18 instead of postgres"},

@@ -16,6 +16,8 @@ type Image struct {
 	// Digest is what the registry has for the tag, if it has said so.
 	Digest  string
 	IsBuilt bool
+	// IsUnavailable is set if the registry lacks or denies the image, so that the node will use its own.
+	IsUnavailable bool
 	// KeepsVersion is set if the user has asked not to follow the tag.
 	KeepsVersion bool
 }
@@ -32,7 +34,7 @@ func (d *decider) compareImage(s Service, replicas []api.ComposeContainer) {
 	if !isPinned {
 		digest = s.Image.Digest
 	}
-	hasLostTag := c.Details != nil && c.Details.IsImageUntagged
+	hasLostTag := c.Details != nil && c.Details.HasLostTag
 	isLocal := len(had) == 0 && digest == "" && !hasLostTag
 	const unknown = "%s may get another version of %s than it has under Compose, because %s"
 	switch {
@@ -46,10 +48,11 @@ func (d *decider) compareImage(s Service, replicas []api.ComposeContainer) {
 			"First run 'docker compose up -d --pull always'. If Compose has built the image, add --build.")
 	case c.Running && s.Image.KeepsVersion:
 		d.Images[s.Name] = WithDigest(name, had[0])
+	case s.Image.IsUnavailable && !hasLostTag: // containerd's image store gives even a local build a digest
 	case digest == "":
 		d.refuseUnlessForced(fmt.Sprintf(unknown, s.Name, name, "its tag was not resolved in the registry"),
 			"For a private image, add --with-registry-auth. To keep Compose's version, write 'image: "+
-				WithDigest(name, had[0])+"'. If no registry has the image, there is no risk.")
+				WithDigest(name, had[0])+"'.")
 	case c.Running:
 		d.refuse("%s would get another version of %s than it has under Compose; add 'pull_policy: missing' to keep "+
 			"it, or first run 'docker compose up -d --pull always'", s.Name, name)
