@@ -31,7 +31,7 @@ var chaosBugs = []struct {
 		bug: edit{"cmd/miniswarm/internal/stack/rollback.go", `"detach", "d", false`, `"detach", "d", true`},
 	}, {
 		name: "no baseline", check: checkRequests, script: "broken errors rollback",
-		bug: edit{"internal/rollout/readiness/baseline.go", "if response > protocol.Closed {", "if false {"},
+		bug: edit{"internal/rollout/readiness/baseline.go", "if response > protocol.Closed &&", "if false &&"},
 	}, {
 		name: "no restart", check: checkRecovers, script: "docker-rm named",
 		bug: edit{"orchestrator/restart.go", "return hasAttemptsLeft(t, slot, func(o *cluster.Task) bool { return o.SpecV",
