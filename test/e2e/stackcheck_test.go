@@ -22,7 +22,7 @@ func TestStackIsCheckedBeforeItIsCreated(t *testing.T) {
   braces:
     image: IMAGE:1
     environment:
-      FORMAT: "{{.Level}}"
+      FORMAT: "{{.Task.Slott}}"
   data:
     image: IMAGE:1
     configs: [good, empty]
