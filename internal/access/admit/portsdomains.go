@@ -99,7 +99,12 @@ func (az *authorizer) domains(stack string, spec *swarm.ServiceSpec) *denial {
 
 func (az *authorizer) ownsRoute(stack string, granted []cluster.Domain, d cluster.Domain) bool {
 	isShared := az.isShared(stack, d.Name)
-	covers := func(own cluster.Domain) bool { return own.SameRoute(d) || !isShared && domain.Covers(own, d) }
+	covers := func(own cluster.Domain) bool {
+		if own.SameRoute(d) {
+			return true
+		}
+		return !isShared && domain.Covers(own, d)
+	}
 	if domain.IsWildcard(d.Name) { // older releases do not count
 		return slices.ContainsFunc(granted, covers) || slices.ContainsFunc(restriction.Held(az.snap)[stack], covers)
 	}

@@ -45,7 +45,8 @@ func applyHeaderFlag(rc *recordingCLI, cmd *cobra.Command) error {
 	svc, _, err := rc.Client().ServiceInspectWithRaw(cmd.Context(), f.Arg(0), swarm.ServiceInspectOptions{})
 	for label := range svc.Spec.Labels {
 		name, isHeader := strings.CutPrefix(label, cluster.LabelPrefixDomainHeader)
-		if _, isNamed := headers[strings.ToLower(name)]; isHeader && (isNamed || resetsAll) {
+		_, isNamed := headers[strings.ToLower(name)]
+		if isReplaced := isNamed || resetsAll; isHeader && isReplaced {
 			err = errors.Join(err, f.Set("label-rm", label)) // Docker removes labels before it adds any
 		}
 	}
