@@ -122,6 +122,11 @@ func TestADrainOfTenStacksFitsOnOneScreen(t *testing.T) {
 		if !strings.Contains(out, "vm1\nstack0_db0.1: waiting: a job") || !strings.Contains(errs, failure) {
 			t.Error("want only the step that waits, and the failure")
 		}
+		for i, plan := range plans {
+			if hasFailed := i == 1 && failure != ""; strings.Contains(out, plan.Replicas[0]+" to vm2") == hasFailed {
+				t.Errorf("want %s listed as moved, unless it has failed", plan.Replicas[0])
+			}
+		}
 		if !strings.Contains(out, "for slow.1.") {
 			t.Error("want the replica with the longest downtime")
 		}

@@ -259,6 +259,7 @@ func (p *preflight) joinUnderway(v *cluster.Volume, kind cluster.TransferKind, t
 	g := groupOf(p.snap, v)
 	plan := api.TransferPlan{
 		ID: g.ID, Kind: kind, Volumes: g.names(), From: p.name(g.From), To: p.name(to), Underway: true,
+		Replicas: activeNames(usersOf(p.snap, g.From, g.names())),
 	}
 	for _, v := range g.volumes {
 		plan.Bytes += v.Transfer.Size
@@ -384,11 +385,7 @@ func (p *preflight) begin(c volumeSet, kind cluster.TransferKind, to string, fre
 			ID: id, Kind: kind, Step: cluster.StepCopy, From: c.from, To: to, Size: c.infos[name].Bytes, Began: p.now,
 		}
 	}
-	for _, u := range c.users {
-		if u.active {
-			plan.Replicas = append(plan.Replicas, u.name())
-		}
-	}
+	plan.Replicas = activeNames(c.users)
 	i := slices.IndexFunc(c.users, func(u user) bool { return len(u.volumes) > 1 })
 	if areTied := i >= 0 && len(c.volumes) > 1; areTied && !p.brief {
 		who := c.users[i].service.Spec.Name

@@ -40,6 +40,9 @@ func TestMovesFollowEachOtherWithoutChains(t *testing.T) {
 			if end := w.succeed(again, err); end.ID != first.Plans[0].ID || end.Replicas[0].Away > 5*time.Second {
 				t.Errorf("a repeated request led to %+v", end)
 			}
+			if got := again.Plans[0].Replicas; len(got) != 2 {
+				t.Errorf("a repeated request names the replicas %q", got)
+			}
 			w.expectOn("db", node)
 			w.expectOn("archiver", node)
 			for _, o := range w.Snapshot().Volume("archive").Outdated {

@@ -41,6 +41,15 @@ func (u user) name() string {
 	return replicaName(u.service, u.task.Slot)
 }
 
+func activeNames(users []user) (names []string) {
+	for _, u := range users {
+		if u.active {
+			names = append(names, u.name())
+		}
+	}
+	return names
+}
+
 func replicaName(s *cluster.Service, slot int) string { return s.Spec.Name + "." + strconv.Itoa(slot) }
 
 func (u user) global() bool {

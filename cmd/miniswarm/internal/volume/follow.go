@@ -39,6 +39,7 @@ const (
 func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet, drains bool) error {
 	var errs []error
 	var slowest api.CarriedReplica
+	var moved []string // not yet reported; they share at most ten lines
 	brief := drains && len(plans) > 1
 	for i, plan := range plans {
 		if plan.ID == "" {
@@ -65,7 +66,7 @@ func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet, d
 			}
 		}
 		isRoutine := t.Kind == cluster.TransferMove && reportEnd(io.Discard, t, plan.Done) == nil
-		switch completesTenth := 10*(i+1)/len(plans) > 10*i/len(plans); {
+		switch {
 		case err != nil && brief:
 			fmt.Fprintln(dc.Err(), "Stopped waiting. Each unfinished move continues; 'miniswarm volume ls' lists them.\n"+
 				"Repeat the command to follow them, or cancel one with:\n    miniswarm volume move VOLUME --cancel")
@@ -77,8 +78,12 @@ func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet, d
 			fmt.Fprintf(dc.Out(), "The move of %s needs another target: %s.\n", name, t.Error)
 		case !brief || !isRoutine:
 			errs = append(errs, reportEnd(dc.Out(), t, plan.Done))
-		case completesTenth:
-			fmt.Fprintf(dc.Out(), "Moved %s to %s (%d of %d).\n", name, t.To, i+1, len(plans))
+		default:
+			moved = append(moved, name+" to "+t.To)
+		}
+		if completesTenth := 10*(i+1)/len(plans) > 10*i/len(plans); completesTenth && len(moved) > 0 {
+			fmt.Fprintf(dc.Out(), "Moved %s (%d of %d).\n", strings.Join(moved, ", "), i+1, len(plans))
+			moved = nil
 		}
 	}
 	if brief && slowest.Away > 0 {
