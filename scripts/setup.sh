@@ -31,7 +31,7 @@ case $what in
 demo | engines) ;;
 test) need+=("${tests[@]}") ;;
 test-gate) need+=("${gate[@]}") ;;
-test-all) need+=("${gate[@]}" restic:restic locust:python3-locust prometheus:prometheus cfssl:golang-cfssl mmdebstrap:mmdebstrap systemd-nspawn:systemd-container) ;;
+test-all) need+=("${gate[@]}" jq:jq restic:restic locust:python3-locust prometheus:prometheus cfssl:golang-cfssl mmdebstrap:mmdebstrap systemd-nspawn:systemd-container) ;;
 bench) need+=(wrk:wrk restic:restic h2load:nghttp2-client haproxy:haproxy rsync:rsync ssh:openssh-client sshd:openssh-server) ;;
 lint) need=(gcc:gcc shellcheck:shellcheck tsc:node-typescript) ;;
 site) need=(mkdocs:mkdocs) ;;
