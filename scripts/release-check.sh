@@ -4,7 +4,8 @@
 set -euo pipefail
 shopt -s nullglob
 
-suites=(lint check-gate check-e2e apps oracle chaos test-vms check-readme)
+# A fix starts the check over, so the suites that run most rarely come early.
+suites=(lint check-readme test-vms chaos oracle apps check-gate check-e2e)
 
 die() {
 	echo "release-check: $*" >&2
