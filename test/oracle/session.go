@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -20,6 +19,7 @@ const (
 	// commandTimeout ends a command that hangs, and untilTimeout the waiting for a condition. The machine may be busy.
 	commandTimeout = 60 * time.Second
 	untilTimeout   = 60 * time.Second
+	pollInterval   = 200 * time.Millisecond
 )
 
 // swarm is one of the two swarms, on its hosts.
@@ -87,13 +87,26 @@ func (s *session) must(ctx context.Context, host, command string) (string, error
 
 // waitUntil repeats a command until all it prints matches.
 func (s *session) waitUntil(ctx context.Context, host, command string, until *regexp.Regexp) error {
-	return wait.Within(ctx, untilTimeout, func() error {
+	timeout, cancel := context.WithTimeout(ctx, untilTimeout)
+	defer cancel()
+	tick := time.NewTicker(pollInterval)
+	defer tick.Stop()
+	for {
 		o, err := s.run(ctx, host, command)
-		if text := strings.TrimSpace(o.stdout + o.stderr); err == nil && !until.MatchString(text) {
-			return fmt.Errorf("%s: %s: the output does not match %s:\n%s", s.name, command, until, text)
+		if err != nil {
+			return err
 		}
-		return err
-	})
+		text := strings.TrimSpace(o.stdout + o.stderr)
+		if until.MatchString(text) {
+			return nil
+		}
+		select {
+		case <-timeout.Done():
+			return fmt.Errorf("%s: %s: in %s the output did not match %s; last output:\n%s", s.name, command,
+				untilTimeout, until, text)
+		case <-tick.C:
+		}
+	}
 }
 
 // step runs one step and gives what is compared, as outcome.text does.
