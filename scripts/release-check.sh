@@ -4,8 +4,8 @@
 set -euo pipefail
 shopt -s nullglob
 
-# A fix starts the check over, so the suites that run most rarely come early.
-suites=(lint check-readme test-vms chaos oracle apps check-gate check-e2e)
+# A fix starts the check over, so the suites that are most likely to fail come early.
+suites=(lint chaos check-e2e check-gate apps oracle test-vms check-readme)
 
 die() {
 	echo "release-check: $*" >&2
