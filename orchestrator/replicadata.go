@@ -302,6 +302,17 @@ func leaveReplicaVolumes(tx *draft, stored []*cluster.Task) {
 	}
 }
 
+// markSingle is for the stored tasks of the only replica that scaling down keeps.
+func markSingle(tx *draft, stored []*cluster.Task) {
+	for _, t := range stored {
+		if t = tx.planned(t); t != nil && replicadata.Holds(t) && !replicadata.WasSingle(t) {
+			t = tx.rewrite(t)
+			t.Labels = maps.Clone(t.Labels)
+			t.Labels[replicadata.LabelWasSingle] = "true"
+		}
+	}
+}
+
 // endedHolder returns the task that must stay in the history until the replica runs again, or nil.
 func endedHolder(tx *draft, sl *slot) *cluster.Task {
 	if slices.ContainsFunc(sl.tasks, (*cluster.Task).Running) {

@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // simWithReplicaVolumes returns a cluster in which db has data on n2, although the scheduler prefers n1.
@@ -57,6 +58,37 @@ func TestAReplicaPrefersItsReplicaVolumes(t *testing.T) {
 		}
 		if s.run(replicaDataGrace / 2); s.runsOn("db") != tc.want {
 			t.Errorf("%+v:\n%s", tc, s.table("db"))
+		}
+	}
+}
+
+// The replica in slot 2 is the only one, so scaling up fills the lower slot 1.
+func TestScalingUpAndDownKeepsTheReplicaThatWasSingle(t *testing.T) {
+	const leaveSlot1 = "service db replicas=2;run 1m;report;crash db;fail db.1;service db replicas=1;heal db;run 1m;"
+	for script, want := range map[string]int{
+		"replicas=2":                                     2,
+		"replicas=4;run 1m;replicas=2":                   2,
+		"replicas=0;run 1m;replicas=2":                   2,
+		"replicas=2;run 1m;history 0;fail db.2;run 1m":   2,
+		"image=app:2;run 1m;replicas=2":                  2,
+		"replicas=2;run 1m;crash db;fail db.2;run 100ms": 1,
+	} {
+		s, _ := simWithReplicaVolumes(t, "deployed", "")
+		script := strings.NewReplacer("replicas=", "service db replicas=", "image=", "service db image=").Replace(script)
+		for line := range strings.SplitSeq(leaveSlot1+script+";run 1s;report;service db replicas=1;run 1s", ";") {
+			if line != "report" {
+				s.runScript(line)
+				continue
+			}
+			for task := range s.state.Snapshot().TasksOfService("db") {
+				if task.Running() {
+					s.reportWritten(task.ID, []string{"/data"})
+				}
+			}
+		}
+		snap := s.state.Snapshot()
+		if got := volumeplace.SingleSlot(snap, snap.Service("db")); got != want {
+			t.Errorf("after %q, slot %d remains, want %d:\n%s", script, got, want, s.table("db"))
 		}
 	}
 }

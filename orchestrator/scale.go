@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -89,6 +90,9 @@ func scaleDown(tx *draft, s *service, want int) {
 		}
 		d.Tasks = append(d.Tasks, discardSlot(tx, s, c.num, tasks)...)
 	}
+	if want == 1 && len(list) > 1 && list[0].num > 1 { // slot 1 comes first without the mark
+		markSingle(tx, tx.tasksOf(s, list[0].num, nil))
+	}
 	tx.record(d)
 }
 
@@ -96,6 +100,7 @@ func scaleDown(tx *draft, s *service, want int) {
 type spreadSlot struct {
 	num     int
 	running bool
+	single  bool   // it has the data of what was the only replica
 	node    string // the node of the running task, or else of a wanted one
 	copies  int    // slots before this one on the same node; -1 without a node
 }
@@ -106,6 +111,7 @@ func spreadSlotOf(tx *draft, num int, tasks []*cluster.Task) spreadSlot {
 		if t = tx.planned(t); t == nil || !t.Wanted() {
 			continue
 		}
+		c.single = c.single || replicadata.WasSingle(t)
 		if !c.running {
 			c.running, c.node = t.Running() && !tx.nodes[t.NodeID].lost(), t.NodeID
 		}
@@ -113,11 +119,13 @@ func spreadSlotOf(tx *draft, num int, tasks []*cluster.Task) spreadSlot {
 	return c
 }
 
-// sortBySpread orders slots so that the first ones run and are spread evenly over the nodes. Low slot numbers come
-// first on each node.
+// sortBySpread orders slots so that the first ones run and are spread evenly over the nodes. What was the only
+// replica comes first on its node, and then low slot numbers.
 func sortBySpread(list []spreadSlot) {
 	runningFirst := func(a, b spreadSlot) int { return trueFirst(a.running, b.running) }
-	slices.SortFunc(list, func(a, b spreadSlot) int { return cmp.Or(runningFirst(a, b), a.num-b.num) })
+	slices.SortFunc(list, func(a, b spreadSlot) int {
+		return cmp.Or(runningFirst(a, b), trueFirst(a.single, b.single), a.num-b.num)
+	})
 	onNode := make(map[string]int)
 	for i := range list {
 		if c := &list[i]; c.node != "" {

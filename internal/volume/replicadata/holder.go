@@ -94,6 +94,9 @@ func PassOn(holder, t *cluster.Task, slot []*cluster.Task) {
 	}
 	t.DataID, t.Labels = holder.DataID, WithPaths(t.Labels, paths, written)
 	t.Labels[LabelOwner] = OwnerName(holder)
+	if WasSingle(holder) && Holds(t) {
+		t.Labels[LabelWasSingle] = "true"
+	}
 }
 
 // mountOf returns the mount at a path, which is taken for a VOLUME of the image if the spec has none.

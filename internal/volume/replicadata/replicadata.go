@@ -28,6 +28,9 @@ const (
 	LabelStale = "miniswarm.implicit-data-stale"
 	// LabelOwner is the service's name as the names of the volumes have it. They outlast a renaming.
 	LabelOwner = "miniswarm.data-owner"
+	// LabelWasSingle is set if a service was scaled down to the replica with these volumes. Scaling down keeps it again,
+	// although the replicas that were added since may have lower slots.
+	LabelWasSingle = "miniswarm.was-single"
 	// LabelStart is set if the task's service keeps its data. It is not stored: the leader adds it for the node.
 	LabelStart = "miniswarm.implicit-data-start"
 	// LabelOneOfSeveral is added likewise. It lets the volumes that the task creates expire.
@@ -114,6 +117,9 @@ func Holds(t *cluster.Task) bool { return t.Labels[LabelPaths] != "" }
 // Stale reports whether no later task may inherit from this one.
 func Stale(t *cluster.Task) bool { return t.Labels[LabelStale] != "" }
 
+// WasSingle reports whether the task has [LabelWasSingle].
+func WasSingle(t *cluster.Task) bool { return t.Labels[LabelWasSingle] != "" }
+
 // Paths returns the container paths of the task's replica volumes.
 func Paths(t *cluster.Task) []string {
 	if !Holds(t) {
@@ -130,6 +136,9 @@ func WithPaths(labels map[string]string, paths, written []string) map[string]str
 		if out[key] = strings.Join(list, separator); len(list) == 0 {
 			delete(out, key)
 		}
+	}
+	if len(paths) == 0 {
+		delete(out, LabelWasSingle)
 	}
 	return out
 }

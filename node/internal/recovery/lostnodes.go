@@ -103,7 +103,9 @@ func unassigned(snap *cluster.Snapshot, t *cluster.Task, now time.Time) *cluster
 	next.Labels = nil // they name nodes
 	if home := volumeplace.Home(t); home != "" {
 		next.Labels = map[string]string{cluster.LabelVolumeNode: home}
-		for _, key := range []string{replicadata.LabelPaths, replicadata.LabelWritten, replicadata.LabelOwner} {
+		for _, key := range []string{
+			replicadata.LabelPaths, replicadata.LabelWritten, replicadata.LabelOwner, replicadata.LabelWasSingle,
+		} {
 			if value := t.Labels[key]; value != "" {
 				next.Labels[key] = value
 			}
