@@ -302,10 +302,14 @@ func leaveReplicaVolumes(tx *draft, stored []*cluster.Task) {
 	}
 }
 
-// markSingle is for the stored tasks of the only replica that scaling down keeps.
-func markSingle(tx *draft, stored []*cluster.Task) {
-	for _, t := range stored {
-		if t = tx.planned(t); t != nil && replicadata.Holds(t) && !replicadata.WasSingle(t) {
+// markSingle gives [replicadata.LabelWasSingle] to a service's only replica. Slot 1 comes first without it.
+func markSingle(tx *draft, s *service) {
+	isSingle := s.replicas() == 1 && s.occupied.Len() == 1
+	if !isSingle || s.occupied.Has(1) {
+		return
+	}
+	for t := range tx.snap.TasksOfService(s.id) {
+		if t = tx.planned(t); t != nil && t.Wanted() && replicadata.Holds(t) && !replicadata.WasSingle(t) {
 			t = tx.rewrite(t)
 			t.Labels = maps.Clone(t.Labels)
 			t.Labels[replicadata.LabelWasSingle] = "true"

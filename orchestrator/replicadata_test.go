@@ -64,12 +64,13 @@ func TestAReplicaPrefersItsReplicaVolumes(t *testing.T) {
 
 // The replica in slot 2 is the only one, so scaling up fills the lower slot 1.
 func TestScalingUpAndDownKeepsTheReplicaThatWasSingle(t *testing.T) {
-	const leaveSlot1 = "service db replicas=2;run 1m;report;crash db;fail db.1;service db replicas=1;heal db;run 1m;"
+	const leaveSlot1 = "service db replicas=2;run 1m;crash db;fail db.1;service db replicas=1;heal db;run 1m;report;run 1s;"
 	for script, want := range map[string]int{
 		"replicas=2":                                     2,
 		"replicas=4;run 1m;replicas=2":                   2,
 		"replicas=0;run 1m;replicas=2":                   2,
 		"replicas=2;run 1m;history 0;fail db.2;run 1m":   2,
+		"node down n1;run 5m;report;run 1s;replicas=2":   2,
 		"image=app:2;run 1m;replicas=2":                  2,
 		"replicas=2;run 1m;crash db;fail db.2;run 100ms": 1,
 	} {

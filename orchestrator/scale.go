@@ -25,6 +25,7 @@ func scale(tx *draft, s *service) {
 		scaleDown(tx, s, want)
 	}
 	dropEmptySlots(tx, s, refilled)
+	markSingle(tx, s)
 }
 
 // fillFreeSlots creates n tasks in the lowest free slots from first on. It changes no existing task. It returns the
@@ -89,9 +90,6 @@ func scaleDown(tx *draft, s *service, want int) {
 			leaveReplicaVolumes(tx, tasks)
 		}
 		d.Tasks = append(d.Tasks, discardSlot(tx, s, c.num, tasks)...)
-	}
-	if want == 1 && len(list) > 1 && list[0].num > 1 { // slot 1 comes first without the mark
-		markSingle(tx, tx.tasksOf(s, list[0].num, nil))
 	}
 	tx.record(d)
 }

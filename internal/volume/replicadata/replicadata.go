@@ -28,7 +28,7 @@ const (
 	LabelStale = "miniswarm.implicit-data-stale"
 	// LabelOwner is the service's name as the names of the volumes have it. They outlast a renaming.
 	LabelOwner = "miniswarm.data-owner"
-	// LabelWasSingle is set if a service was scaled down to the replica with these volumes. Scaling down keeps it again,
+	// LabelWasSingle is set if the replica with these volumes was its service's only one. Scaling down keeps it,
 	// although the replicas that were added since may have lower slots.
 	LabelWasSingle = "miniswarm.was-single"
 	// LabelStart is set if the task's service keeps its data. It is not stored: the leader adds it for the node.
