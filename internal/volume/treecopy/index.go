@@ -1,6 +1,7 @@
 package treecopy
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"os"
 
 	"github.com/zeebo/xxh3"
+	"golang.org/x/sys/unix"
 )
 
 // This file writes and reads the index by which an incremental copy finds changes. An entry is a file's metadata, a
@@ -32,8 +34,12 @@ func (x *index) close() {
 
 func fromStart(f *os.File) io.Reader { return io.NewSectionReader(f, 0, math.MaxInt64) }
 
+// scratchFile returns a file without a name, of which a crash leaves nothing.
 func scratchFile(dir string) (*os.File, error) {
-	f, err := os.CreateTemp(dir, "treecopy-")
+	if f, err := os.OpenFile(cmp.Or(dir, os.TempDir()), os.O_RDWR|unix.O_TMPFILE, 0o600); err == nil {
+		return f, nil
+	}
+	f, err := os.CreateTemp(dir, "treecopy-") // some file systems lack O_TMPFILE
 	if err != nil {
 		return nil, fmt.Errorf("make a temporary file: %w", err)
 	}
