@@ -86,16 +86,19 @@ func TestBottlenecks(t *testing.T) {
 		c.expectScaleWarning(t, "limited=2", "")
 		run(t, "service rm limited grown slow slowkept leaking stopped")
 	})
-	t.Run("one core", func(t *testing.T) {
+	t.Run("more replicas", func(t *testing.T) {
 		run(t, "service scale -d story=12")
-		create(t, "single ON vm1 -e GOMAXPROCS=1 -p 87:8000 PRIME")
 		demoUsers(t, 12)
+		c.expectBottlenecks(t, rows, situation{"the story's users, 12 replicas", "story", "idle"})
+		run(t, "service rm story")
+	})
+	// Beside the story's replicas, the leader and the test's commands, one thread would fill its host.
+	t.Run("one core", func(t *testing.T) {
+		create(t, "single ON vm2 -e GOMAXPROCS=1 -p 87:8000 PRIME")
 		keepAsking(t, url(t, "single", 1, 87)+heavy, 4, newConnections, 0)
-		c.expectBottlenecks(t, rows,
-			situation{"the story's users, 12 replicas", "story", "idle"},
-			situation{"a server with one thread", "single", "single-threaded"})
+		c.expectBottlenecks(t, rows, situation{"a server with one thread", "single", "single-threaded"})
 		c.expectScaleWarning(t, "single=2", "")
-		run(t, "service rm story single")
+		run(t, "service rm single")
 	})
 	t.Run("a full node", func(t *testing.T) {
 		create(t, "primes ON vm2 --replicas 4 -p 88:8000 PRIME")
