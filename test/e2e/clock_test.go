@@ -29,6 +29,7 @@ func TestClocks(t *testing.T) {
 
 // Clocks are so far ahead that nodes renew their certificates, and are then corrected. Nobody runs a command.
 func TestClocksThatWereAhead(t *testing.T) {
+	t.Parallel()
 	t.Run("one manager", func(t *testing.T) {
 		c := ownCluster(t, "ahead1", lab.Options{Nodes: 2, Managers: 1, Cluster: true})
 		c.waitAllReady(t)
