@@ -64,7 +64,8 @@ func TestAReplicaPrefersItsReplicaVolumes(t *testing.T) {
 
 // The replica in slot 2 is the only one, so scaling up fills the lower slot 1.
 func TestScalingUpAndDownKeepsTheReplicaThatWasSingle(t *testing.T) {
-	const leaveSlot1 = "service db replicas=2;run 1m;crash db;fail db.1;service db replicas=1;heal db;run 1m;report;run 1s;"
+	const leaveSlot1 = "service db replicas=2;run 1m;crash db;fail db.1;" +
+		"service db replicas=1;heal db;run 1m;report;run 1s;"
 	for script, want := range map[string]int{
 		"replicas=2":                                     2,
 		"replicas=4;run 1m;replicas=2":                   2,
