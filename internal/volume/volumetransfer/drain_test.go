@@ -66,7 +66,7 @@ func TestANodeThatIsBeingDrainedIsNoTarget(t *testing.T) {
 		if end := w.finish(first, nil); !end.ToDrained {
 			t.Errorf("the move to %s ended as %+v", second, end)
 		}
-		w.must(cluster.RemoveOf(w.Snapshot().ServiceNamed("job")))
+		w.do(func() { w.must(cluster.RemoveOf(w.state.Snapshot().ServiceNamed("job"))) })
 		plans, err := w.leader().MoveAll(ctx, "a", false)
 		for range 3 { // the command follows its move for longer than one lease
 			time.Sleep(drainLease / 2)

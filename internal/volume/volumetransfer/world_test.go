@@ -80,14 +80,14 @@ func inWorld(t *testing.T, volumes []string, test func(*world)) {
 		c := &cluster.Cluster{}
 		c.ID, c.Spec.Name = "cluster", cluster.ClusterName
 		w.planner.Reset(w.state.Snapshot())
-		w.must(cluster.CreateOf(c))
+		w.do(func() { w.must(cluster.CreateOf(c)) })
 		for _, id := range []string{"a", "b", "c"} {
 			n := &cluster.Node{Role: swarm.NodeRoleWorker}
 			n.ID, n.Spec.Availability, n.Status.State = id, swarm.NodeAvailabilityActive, swarm.NodeStateReady
 			n.Description = cluster.WithFeatureLevel(
 				swarm.NodeDescription{Hostname: id, Resources: swarm.Resources{MemoryBytes: 1 << 30}}, 2)
 			w.machines[id] = newMachine()
-			w.must(cluster.CreateOf(n))
+			w.do(func() { w.must(cluster.CreateOf(n)) })
 		}
 		var running sync.WaitGroup
 		ctx, stop := context.WithCancel(t.Context())
@@ -135,6 +135,10 @@ func (w *world) apply(txn *cluster.Txn) error {
 }
 
 func (w *world) must(changes ...cluster.Change) {
+	if w.mu.TryLock() { // the race detector notices this only now and then
+		w.mu.Unlock()
+		w.t.Error("must was called outside of do")
+	}
 	if len(changes) > 0 {
 		if err := w.apply(&cluster.Txn{Time: time.Now(), Changes: changes}); err != nil {
 			w.t.Error(err)
