@@ -5,7 +5,7 @@ set -euo pipefail
 shopt -s nullglob
 
 # A fix starts the check over, so the suites that are most likely to fail come early.
-suites=(lint chaos check-e2e check-gate apps oracle test-vms check-readme)
+suites=(lint apps chaos check-e2e check-gate oracle test-vms check-readme)
 
 die() {
 	echo "release-check: $*" >&2
