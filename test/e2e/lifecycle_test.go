@@ -217,7 +217,8 @@ func (w *lifecycle) takeStock(t *testing.T, step lifecycleStep, told int) client
 	})
 	eventually(t, "every alert has ended", appLimit, func() error {
 		if open := w.openAlerts(); len(open) > 0 {
-			return fmt.Errorf("open: %v", open)
+			// Only answered requests resolve an alert about requests, and a client with a WebSocket sends none.
+			return errors.Join(fmt.Errorf("open: %v", open), w.visitOnce(t))
 		}
 		return nil
 	})

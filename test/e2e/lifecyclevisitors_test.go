@@ -77,11 +77,7 @@ func visitPage(url string) func(context.Context, *appAccess) error {
 // Visits must work at both ends, so that the count covers the whole outage and nothing else.
 func (w *lifecycle) countVisits(t *testing.T) func() string {
 	visit := func(ctx context.Context, turn int) error { return w.app.visit(ctx, w.access.forVisitor(turn)) }
-	served := func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), visitorTimeout)
-		defer cancel()
-		return visit(ctx, 0)
-	}
+	served := func() error { return w.visitOnce(t) }
 	eventually(t, "a visitor is served", stepTimeout, served)
 	finish := startArrivals(t, arrivalInterval, visitorTimeout, visit)
 	return func() string {
@@ -95,6 +91,13 @@ func (w *lifecycle) countVisits(t *testing.T) func() string {
 		t.Logf("%d visitors, failed (timed out): %s", len(results), visitsCell(results))
 		return visitsCell(results)
 	}
+}
+
+// visitOnce sends one visitor's request.
+func (w *lifecycle) visitOnce(t *testing.T) error {
+	ctx, cancel := context.WithTimeout(t.Context(), visitorTimeout)
+	defer cancel()
+	return w.app.visit(ctx, w.access.forVisitor(0))
 }
 
 // visitsCell returns the number of failed visits, with the timeouts among them.

@@ -30,6 +30,8 @@ func TestFailingDomains(t *testing.T) {
 		"a visitor every 2 min":   {[]phase{quiet, {360, 120, 1, 1}}, failed + "5m50s"},
 		"the visitors have left":  {[]phase{down, quiet}, failed + "10m0s"},
 		"a visitor gets answered": {[]phase{down, quiet, {1, 1, 1, 0}}, ""},
+		"one retry succeeds":      {[]phase{{1, 1, 2, 1}, quiet}, "unknown"},
+		"and a visitor follows":   {[]phase{{1, 1, 2, 1}, quiet, {1, 1, 1, 0}}, ""},
 	} {
 		svc := &cluster.Service{}
 		svc.ID, svc.Spec.Name, svc.Spec.Labels = "id", "web", map[string]string{cluster.LabelDomain: "web.test"}
