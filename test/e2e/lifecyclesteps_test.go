@@ -61,6 +61,7 @@ func (w *lifecycle) upgradeCluster(t *testing.T) {
 	w.records.take() // what it has seen so far tells of the latest release
 	before := w.containers(t)
 	w.must(t, "backup", filepath.Join(t.TempDir(), "before-upgrade.backup"))
+	w.allowSilence(t) // as the manual advises, because 0.8 cannot ask the leader to wait for its restart
 	w.nodeByNode(t, func(host string) { w.upgrade(t, host, latestRelease) })
 	w.must(t, "stack", "deploy")
 	expectSameContainers(t, before, w.containers(t))
