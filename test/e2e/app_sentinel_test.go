@@ -22,9 +22,9 @@ func init() {
 		interrupted:     connectionClosed,
 		poolInterrupted: "Connection closed by server|Connection reset by peer",
 		exceptions: []exception{{
-			reason:  "Sentinel gives out the address of a stopped master for 5 s, and the client waits for only 2 s",
+			reason:  "Sentinel gives out the address of a stopped master for 15 s, and the client waits for only 2 s",
 			pattern: `Unavailable: (Timeout connecting to server|Error 111 connecting to [\d.]+:6379\. Connection refused\.)$`,
-			after:   "sentinel_redis", lasts: 10 * time.Second, // with the election
+			after:   "sentinel_redis", lasts: 15 * time.Second, // a failover after that could lose writes
 		}, {
 			reason:  "a master that shuts down holds writes until its replicas have caught up",
 			pattern: "Unavailable: Timeout reading from socket$",

@@ -22,7 +22,7 @@ x-sentinel: &sentinel
       [ -f sentinel.conf ] || cat >sentinel.conf <<END
       sentinel resolve-hostnames yes
       sentinel monitor notes redis1 6379 2
-      sentinel down-after-milliseconds notes 5000
+      sentinel down-after-milliseconds notes 15000
       sentinel failover-timeout notes 10000
       END
       exec docker-entrypoint.sh redis-server sentinel.conf --sentinel
