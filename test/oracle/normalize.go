@@ -32,11 +32,11 @@ var rules = []rule{
 	{regexp.MustCompile(`("Index": )\d+`), "${1}INDEX"},
 	{regexp.MustCompile(`  +`), "  "},
 	{regexp.MustCompile(`(?m)[ \t]+$`), ""},
-	// The first column of tables, and lists of ids alone, where one in fifty has no digit.
-	{regexp.MustCompile(`(?m)^[0-9a-z]{12}($|  )`), "ID$1"},
+	// A short ID without a letter, in a table's first column or in a string. Elsewhere, it is a number.
+	{regexp.MustCompile(`(?m)(^|")\d{12}\b`), "${1}ID"},
 }
 
-// shortID are the twelve characters of ids in tables. Words of that length have no digit, or nothing else.
+// shortID also matches words of twelve letters, because one ID in fifty has no digit.
 var shortID = regexp.MustCompile(`\b[0-9a-z]{12}\b`)
 
 // normalize returns a text as it is compared. The variables are those of the commands; where their values are printed,
@@ -51,7 +51,7 @@ func normalize(text string, variables map[string]string) string {
 		text = r.what.ReplaceAllString(text, r.word)
 	}
 	return shortID.ReplaceAllStringFunc(text, func(s string) string {
-		if strings.ContainsAny(s, "0123456789") && strings.ContainsAny(s, "abcdefghijklmnopqrstuvwxyz") {
+		if strings.ContainsAny(s, "abcdefghijklmnopqrstuvwxyz") {
 			return "ID"
 		}
 		return s

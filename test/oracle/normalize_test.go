@@ -10,8 +10,8 @@ func TestNormal(t *testing.T) {
 	for _, c := range []struct{ in, want string }{
 		{"s012a.1.r0x4q2m1v8k7w6e5t3y2u1i0p   vm1", "$N.1.ID  vm1"},
 		{"r0x4q2m1v8k7   s012aweb", "ID  $Nweb"},
-		{"abcdefghijkl", "ID"},
-		{"replicatedxx 123456789012 sometimeshas", "replicatedxx 123456789012 sometimeshas"},
+		{`abcdefghijkl web {"ID":"mnopqrstuvwx"}`, `ID web {"ID":"ID"}`},
+		{`123456789012 "210987654321" "Delay": 600000000000`, `ID "ID" "Delay": 600000000000`},
 		{"Running 3 seconds ago, About a minute ago, Less than a second ago", "Running AGO, AGO, AGO"},
 		{"server:1@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef", "server:1@sha256:DIGEST"},
 		{`"CreatedAt": "2026-11-25T15:05:43.123456789Z"`, `"CreatedAt": "TIME"`},
