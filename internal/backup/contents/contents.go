@@ -258,9 +258,13 @@ func (p *Plan) addMount(u use) {
 
 // lack records data at a container path that cannot be saved.
 func (p *Plan) lack(s *cluster.Service, target, why string) {
-	p.Unsaved = append(p.Unsaved, archive.Omission{
+	p.Unsaved = append(p.Unsaved, lacking(s, target, why))
+}
+
+func lacking(s *cluster.Service, target, why string) archive.Omission {
+	return archive.Omission{
 		What: fmt.Sprintf("%s in service %s", target, s.Spec.Name), Why: why + "; " + HowToExclude(target),
-	})
+	}
 }
 
 // noteDetectedStore names a store once, at its first member.

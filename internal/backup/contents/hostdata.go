@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
 // This file plans the backup of the hosts' directories and files. Only those that a deployment has listed in the
@@ -74,6 +75,20 @@ func (p *Plan) lackNestedMounts(users []use) {
 			}
 		}
 	}
+}
+
+// Uncopied returns the mounts whose files are not in a volume that is saved, although their sources are.
+func (p *Plan) Uncopied(v archive.Volume, directory volumecopy.DirectoryInfo) (all []archive.Omission) {
+	for _, u := range p.uses[v.Name] {
+		for _, m := range u.service.Spec.TaskTemplate.ContainerSpec.Mounts {
+			why := directory.WhyUncopied(m)
+			o := lacking(u.service, m.Target, "on "+v.Node+", "+why)
+			if why != "" && !(use{service: u.service, mount: m}).excluded() && !slices.Contains(all, o) {
+				all = append(all, o)
+			}
+		}
+	}
+	return all
 }
 
 // withoutNested leaves out the host paths that are saved as part of another, as when two stacks mount one directory.

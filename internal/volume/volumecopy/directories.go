@@ -2,6 +2,7 @@ package volumecopy
 
 import (
 	"context"
+	"path"
 	"slices"
 
 	"github.com/docker/docker/api/types/mount"
@@ -20,6 +21,22 @@ type HostPath struct {
 	Created bool `json:",omitempty"`
 	// Services are the names of those whose data it is.
 	Services []string `json:",omitempty"`
+	// Mounts are those through which any service can write to the path, or to a part of it.
+	Mounts []HostMount `json:",omitempty"`
+}
+
+// HostMount is a mount of a host path.
+type HostMount struct {
+	Source string
+	// NonRecursive is set if containers do not see what is mounted below the source.
+	NonRecursive bool `json:",omitempty"`
+}
+
+func hostMountOf(m mount.Mount) HostMount {
+	if dir := cluster.CreatedFolder(m); dir != "" {
+		return HostMount{Source: dir, NonRecursive: true} // its volume has the option "bind", not "rbind"
+	}
+	return HostMount{Source: path.Clean(m.Source), NonRecursive: m.BindOptions != nil && m.BindOptions.NonRecursive}
 }
 
 // FindHostPath is [hostdata.Find] for a request.
@@ -33,8 +50,15 @@ func FindHostPath(snap *cluster.Snapshot, volume string) (p HostPath, ok bool) {
 		if slices.ContainsFunc(hostdata.Of(&s.Spec), isListed) {
 			p.Services = append(p.Services, s.Spec.Name)
 		}
-		if c := s.Spec.TaskTemplate.ContainerSpec; c != nil && slices.ContainsFunc(c.Mounts, creates) {
-			p.Created = true
+		c := s.Spec.TaskTemplate.ContainerSpec
+		if c == nil {
+			continue
+		}
+		for _, m := range c.Mounts {
+			p.Created = p.Created || creates(m)
+			if !m.ReadOnly && hostdata.Contains(p.HostData, m) && !slices.Contains(p.Mounts, hostMountOf(m)) {
+				p.Mounts = append(p.Mounts, hostMountOf(m))
+			}
 		}
 	}
 	return p, true
@@ -79,8 +103,26 @@ type DirectoryInfo struct {
 	EngineFree int64 `json:",omitempty"`
 	// KeptAs is where an import would keep the files that are there now, "" if it would keep none.
 	KeptAs string `json:",omitempty"`
+	// Uncopied has those of [HostPath.Mounts] whose files a copy of the path lacks. Nodes before 0.10 report none.
+	Uncopied []UncopiedMount `json:",omitempty"`
 	// Known is not set by an older node that has ignored the path in a request.
 	Known bool
+}
+
+// UncopiedMount says why a copy lacks the files of a mount, and what to do.
+type UncopiedMount struct {
+	HostMount
+	Why string
+}
+
+// WhyUncopied returns why a copy lacks what replicas write through a mount, or "" if it does not.
+func (d DirectoryInfo) WhyUncopied(m mount.Mount) string {
+	for _, u := range d.Uncopied {
+		if !m.ReadOnly && u.HostMount == hostMountOf(m) {
+			return u.Why
+		}
+	}
+	return ""
 }
 
 // InspectPath is Inspect for host data. replace is the [Activation.Replace] with which data would arrive.

@@ -277,6 +277,7 @@ func (c *conversation) inspectDirectory(v volume) (volumecopy.DirectoryInfo, err
 	if own := device(c.disk.staging); own != device(c.disk.volumes) {
 		info.FileSystem = own
 	}
+	info.Uncopied = v.uncopiedMounts()
 	explain := func(why *string, err error) error {
 		if err = classify(err); volumecopy.CodeOf(err) == "" {
 			return err

@@ -2,6 +2,8 @@ package volumetransfer
 
 import (
 	"context"
+	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -84,16 +86,48 @@ func (p *preflight) checkMovesUnasked(volumes []string) error {
 func (p *preflight) checkBindSources(c volumeSet, to string) error {
 	for _, u := range c.users {
 		for _, path := range bindsource.Needed(p.snap, u.service, &u.task.Spec) {
-			arrives := slices.ContainsFunc(u.task.HostData, func(h cluster.HostData) bool {
-				return subpath.Within(path, h.Path) && slices.Contains(c.volumes, h.Volume)
-			})
-			if u.active && !arrives && bindsource.Is(bindsource.Missing, p.snap.Node(to), path) {
+			if u.active && !c.hasPath(path) && bindsource.Is(bindsource.Missing, p.snap.Node(to), path) {
 				return apierror.Conflict("%s mounts %s, which %s lacks; copy it there, or choose another node",
 					u.name(), path, p.name(to))
 			}
 		}
 	}
 	return nil
+}
+
+// hasPath reports whether a host path is within the volumes.
+func (c volumeSet) hasPath(path string) bool {
+	return slices.ContainsFunc(c.users, func(u user) bool {
+		return slices.ContainsFunc(u.task.HostData, func(h cluster.HostData) bool {
+			return subpath.Within(path, h.Path) && slices.Contains(c.volumes, h.Volume)
+		})
+	})
+}
+
+// uncopied names the users' mounts whose files are not in the volumes, although their sources are.
+func (c volumeSet) uncopied() (texts []string) {
+	for _, u := range c.users {
+		for _, m := range u.task.Spec.ContainerSpec.Mounts {
+			for _, name := range c.volumes {
+				if why := c.infos[name].Directory.WhyUncopied(m); why != "" {
+					texts = append(texts, fmt.Sprintf("%s in service %s: %s", m.Target, u.service.Spec.Name, why))
+				}
+			}
+		}
+	}
+	return texts
+}
+
+// noteStayingPaths names the host paths to which a user can write, and which a move does not take along.
+func (p *preflight) noteStayingPaths(c volumeSet, u user, to string) {
+	for _, m := range bindsource.Mounts(u.task.Spec.ContainerSpec) {
+		source := filepath.Clean(m.Source)
+		mayHaveData := !hostdata.IsSystemPath(source) || hostdata.IsOnMedia(source)
+		if !m.ReadOnly && mayHaveData && !c.hasPath(source) {
+			p.notef("The host path %s does not move, so %s in service %s gets what %s has at that path.",
+				source, m.Target, u.service.Spec.Name, p.name(to))
+		}
+	}
 }
 
 // notePath says what a move does to the path of host data on its target.

@@ -111,6 +111,9 @@ func (p *preflight) movable(volume, from string) (volumeSet, error) {
 			}
 		}
 	}
+	if lacking := c.uncopied(); len(lacking) > 0 {
+		return c, apierror.Conflict("a move from %s would leave behind %s", p.name(from), lacking[0])
+	}
 	return c, p.withoutGlobal(c)
 }
 
@@ -246,6 +249,9 @@ func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string,
 	}
 	for _, u := range c.users {
 		p.noteOldSource(u, c.from)
+		if kind == cluster.TransferMove {
+			p.noteStayingPaths(c, u, to)
+		}
 		if note := slowCheckNote(u, p.snap.Node(to)); note != "" {
 			p.notef("%s", note)
 		}

@@ -93,6 +93,9 @@ func (p *preflight) planStandbyCopy(volume, to string, req api.TransferRequest) 
 	if err != nil {
 		return nil, err
 	}
+	for _, text := range c.uncopied() { // a refusal would also cost the standby copy of all other data
+		p.notef("The copy lacks %s.", text)
+	}
 	p.begin(c, cluster.TransferCopy, to, free)
 	for _, name := range c.volumes {
 		v := p.edit(name)

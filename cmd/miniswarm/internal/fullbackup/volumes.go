@@ -76,6 +76,7 @@ func (r *run) inspectGroup(ctx context.Context, group []archive.Volume) ([]archi
 		case info.Unsupported != "":
 			r.omit(v, info.Unsupported)
 		default:
+			r.result.Unsaved = append(r.result.Unsaved, r.plan.Uncopied(v, info.Directory)...)
 			v.Labels, v.Size = info.Labels, info.Bytes
 			found, infos[contents.PlaceOf(v)] = append(found, v), info
 		}
