@@ -15,8 +15,8 @@ func MountMemory(dir string) error {
 	if err != nil {
 		return err
 	}
+	const flags = unix.MS_NOSUID | unix.MS_NODEV // containers inherit them, and a file's mode decides whether it runs
 	if !mounted {
-		const flags = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC
 		err = unix.Mount("miniswarm", dir, "tmpfs", flags, "mode=0700,noswap")
 		if errors.Is(err, unix.EINVAL) {
 			err = unix.Mount("miniswarm", dir, "tmpfs", flags, "mode=0700")
@@ -27,6 +27,9 @@ func MountMemory(dir string) error {
 		return fmt.Errorf("%s: %w", dir, statErr)
 	}
 	if int64(st.Type) == unix.TMPFS_MAGIC || int64(st.Type) == unix.RAMFS_MAGIC {
+		if mounted && st.Flags&unix.ST_NOEXEC != 0 { // as releases up to 0.9 have left it
+			_ = unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_BIND|flags, "") // without the right, files stay readable
+		}
 		return nil
 	}
 	if err == nil {

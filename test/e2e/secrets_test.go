@@ -74,6 +74,7 @@ func (c *testCluster) wantSecrets(t *testing.T, all []replica, pw string) {
 		if d := cmp.Diff(want, c.filesIn(t, r, "/run/secrets/key", "/etc/app/app.conf", "/plain")); d != "" {
 			t.Errorf("files in %s on %s: %s", r.name, r.host, d)
 		}
+		c.runOn(t, r.host, "docker", "exec", r.id, "/script")
 	}
 }
 
@@ -87,10 +88,12 @@ func TestSecretsAndConfigs(t *testing.T) {
 	c.docker(t, "vm1", "config", "create", "--template-driver", "golang", "conf",
 		writeFile(t, "conf", `host={{.Node.Hostname}} task={{.Task.ID}} mode={{env "MODE"}} pw={{secret "key"}}`+"\n"))
 	c.docker(t, "vm1", "config", "create", "plain", writeFile(t, "plain", "{{.Left.As.It.Is}}"))
+	c.docker(t, "vm1", "config", "create", "script", writeFile(t, "script", "#!/witness file\n"))
 	c.docker(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "2",
 		"--replicas-max-per-node", "1", "--constraint", "node.role==worker", "--restart-delay", "0s",
 		"--user", "1000", "--env", "MODE=m-{{.Node.Hostname}}",
 		"--secret", "source=pw,target=key,uid=1000,gid=1001,mode=0400",
+		"--config", "source=script,mode=0555",
 		"--config", "source=conf,target=/etc/app/app.conf,gid=7", "--config", "plain", c.witness+":1")
 	before := c.waitRunning(t, "w", 2)
 	c.wantSecrets(t, before, first)
@@ -135,6 +138,9 @@ func TestSecretsAndConfigs(t *testing.T) {
 		}
 		return err
 	})
+
+	// The next task on vm2 finds the mount as releases up to 0.9 have left it.
+	c.runScript(t, "vm2", `mount -o remount,bind,noexec "$(awk '$1 == "miniswarm" {print $2}' /proc/self/mounts)"`)
 
 	// Rotation: a new secret replaces the old one, which can then be removed.
 	c.docker(t, "vm1", "secret", "create", "pw2", writeFile(t, "pw2", second))
