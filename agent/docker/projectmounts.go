@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
 )
 
 // ProjectMounts prepares the mounts that "stack deploy" makes of a project's files and directories.
@@ -21,7 +22,8 @@ type ProjectMounts interface {
 }
 
 func (c *Controller) provideProjectMounts(ctx context.Context, want *Container) error {
-	if !slices.ContainsFunc(want.Host.Mounts, cluster.IsProjectMount) {
+	hasSubpaths := c.rt.Project != nil && slices.ContainsFunc(want.Host.Mounts, projectmounts.WritesToSubpath)
+	if !hasSubpaths && !slices.ContainsFunc(want.Host.Mounts, cluster.IsProjectMount) {
 		return nil
 	}
 	if c.rt.Project == nil {

@@ -443,7 +443,7 @@ var settings = []setting{
 			VolumeOptions: &mount.VolumeOptions{Subpath: "part"},
 		}),
 		refused: `mount /v: volume-subpath requires API v1.45 or later`,
-		since26: &setting{refused: `empty/_data/part: no such file or directory`},
+		since26: &setting{shows: map[string]string{"HostConfig.Mounts.0.VolumeOptions.Subpath": `"part"`}},
 	},
 	{
 		name:  "anonymous",

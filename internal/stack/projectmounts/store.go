@@ -56,8 +56,8 @@ func New(dir string, blobs Blobs, volumes Volumes) *Store {
 	return &Store{dir: dir, blobs: blobs, volumes: volumes, busy: make(map[string]chan struct{})}
 }
 
-// Provide prepares the project mounts of a task, and changes their sources to what the engine must mount. It may be
-// repeated.
+// Provide prepares the project mounts and subpaths of a task, and changes the sources to what the engine must mount. It
+// may be repeated.
 func (s *Store) Provide(ctx context.Context, taskID string, mounts []mount.Mount, setAccess SetAccessFunc) (err error) {
 	for i := range mounts {
 		m := &mounts[i]
@@ -65,6 +65,9 @@ func (s *Store) Provide(ctx context.Context, taskID string, mounts []mount.Mount
 			m.Source, err = s.provideFiles(ctx, id, taskID, i, m.ReadOnly, setAccess)
 		} else if cluster.IsProjectMount(*m) {
 			err = s.provideVolume(ctx, *m, setAccess)
+		} else if WritesToSubpath(*m) {
+			// The subpath may exist where this daemon cannot see it. If it is missing, the engine says so.
+			_ = s.provideSubpath(ctx, *m, mounts)
 		}
 		if err != nil {
 			return fmt.Errorf("cannot prepare the mount at %s: %w", m.Target, err)

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/mount"
@@ -142,26 +141,4 @@ func IsEmpty(data string) (bool, error) {
 		return true, nil
 	}
 	return false, err
-}
-
-// createSubpath creates a directory in a volume, to which containers may have added links.
-func createSubpath(data, subpath string) error {
-	root, err := os.OpenRoot(data)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	if _, err := root.Lstat(subpath); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := root.MkdirAll(subpath, 0o755); err != nil {
-		return err
-	}
-	// It belongs to the volume's owner, which has been remapped. Paths below data are used only through the root.
-	info, err := root.Stat(".")
-	if err != nil {
-		return err
-	}
-	st := info.Sys().(*syscall.Stat_t)
-	return errors.Join(root.Chmod(subpath, 0o755), root.Lchown(subpath, int(st.Uid), int(st.Gid)))
 }

@@ -1,0 +1,70 @@
+package projectmounts
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/mount"
+)
+
+// This file creates the subpaths of volumes, which the engine requires to exist.
+
+// WritesToSubpath reports whether a mount's subpath is created if it is missing. A read-only one is left to whatever
+// provides its content, which may be a file, or come from another service's image.
+func WritesToSubpath(m mount.Mount) bool {
+	return !m.ReadOnly && m.VolumeOptions != nil && m.VolumeOptions.Subpath != ""
+}
+
+// provideSubpath creates the subpath of m, one of a task's mounts, if its volume is a plain local one.
+func (s *Store) provideSubpath(ctx context.Context, m mount.Mount, mounts []mount.Mount) error {
+	if s.volumes == nil {
+		return errNoVolumes
+	}
+	driver := m.VolumeOptions.DriverConfig
+	asksForPlain := driver == nil || len(driver.Options) == 0 && (driver.Name == "" || driver.Name == "local")
+	// The engine fills a volume from the image only if it is empty.
+	fills := func(o mount.Mount) bool {
+		return o.Source == m.Source && (o.VolumeOptions == nil || o.VolumeOptions.Subpath == "" && !o.VolumeOptions.NoCopy)
+	}
+	v, err := s.volumes.InspectVolume(ctx, m.Source)
+	if cerrdefs.IsNotFound(err) && m.Source != "" && asksForPlain && !slices.ContainsFunc(mounts, fills) {
+		v, err = s.volumes.CreateVolume(ctx, m.Source, m.VolumeOptions.Labels)
+	}
+	if err != nil || !isPlain(v) {
+		return err
+	}
+	return createSubpath(v.Mountpoint, m.VolumeOptions.Subpath)
+}
+
+// createSubpath creates directories in a volume, to which containers may have added links. They get the volume's owner,
+// which has been remapped, and at least its permissions.
+func createSubpath(data, subpath string) error {
+	root, err := os.OpenRoot(data)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	info, err := root.Stat(".")
+	if err != nil {
+		return err
+	}
+	owner, dir := info.Sys().(*syscall.Stat_t), ""
+	for name := range strings.SplitSeq(filepath.Clean(subpath), "/") {
+		dir = filepath.Join(dir, name)
+		err := root.Mkdir(dir, 0o755)
+		if err == nil {
+			err = errors.Join(root.Lchown(dir, int(owner.Uid), int(owner.Gid)), root.Chmod(dir, info.Mode()|0o755))
+		}
+		if err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+	}
+	return nil
+}
