@@ -561,7 +561,7 @@ func TestHelloDescribesTheNode(t *testing.T) {
 			}}
 		want = openfiles.With(want, openfiles.Own())
 		hello := protocol.Hello{Description: want, DataPlane: true, BackendChanges: true, LogStream: true, Version: "test"}
-		hello.KeepsLogs = true
+		hello.KeepsLogs, hello.Instance = true, w.config.Instance
 		hello.WireGuard = &cluster.WireGuard{} // nil stands for an agent of the first release
 		if d := cmp.Diff(m.heard().hellos, []protocol.Hello{hello}); d != "" {
 			t.Error(d)
@@ -688,6 +688,9 @@ func TestLeaving(t *testing.T) {
 			t.Error(err)
 		}
 		w.wantEngine("")
+		if got := m.heard().left; got != w.config.Instance {
+			t.Errorf("the leader has heard that %q has left", got)
+		}
 		m.set(func() { m.dismissing = true })
 		w.start()
 		if err := <-w.ended; !errors.As(err, &removed) {

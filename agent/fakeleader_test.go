@@ -62,7 +62,7 @@ func withWorld(t *testing.T, f func(w *world)) {
 		w.manager("a").leads()
 		w.manager("b").follows("a")
 		w.config = Config{NodeID: nodeID, StateDir: dir, Engine: w.engine, Dial: w.dial, Mesh: w.mesh, Version: "test",
-			Managers: []protocol.ManagerAddr{{Addr: "a"}, {Addr: "b"}}}
+			Instance: "instance", Managers: []protocol.ManagerAddr{{Addr: "a"}, {Addr: "b"}}}
 		w.start()
 		f(w)
 		w.stop()
@@ -150,8 +150,9 @@ type manager struct {
 
 // record has the messages that a manager has received.
 type record struct {
-	sessions int                         // how many were opened
-	hellos   []protocol.Hello            // all of them
+	sessions int              // how many were opened
+	hellos   []protocol.Hello // all of them
+	left     string
 	beats    int                         // heartbeats
 	state    map[string]swarm.TaskStatus // of tasks
 	details  *cluster.StatusDetails      // of the last status
@@ -235,7 +236,10 @@ func (m *manager) serve(conn net.Conn) {
 		protocol.UpgradeStream)
 	dec := json.NewDecoder(r)
 	var first protocol.FromAgent
-	if err := dec.Decode(&first); err != nil || first.Hello == nil {
+	if err := dec.Decode(&first); first.Left != "" {
+		m.set(func() { m.record.left = first.Left })
+		return
+	} else if err != nil || first.Hello == nil {
 		m.w.Errorf("session began with %+v, %v", first, err)
 		return
 	}

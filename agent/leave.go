@@ -2,14 +2,19 @@ package agent
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
 )
 
 // Leave removes everything that this node has from the cluster: the proxy, containers, their files, networks, the
@@ -29,6 +34,9 @@ func (a *Agent) Leave(ctx context.Context) error {
 			break
 		}
 	}
+	if err == nil && a.Leader() != "" {
+		a.announceLeave(ctx)
+	}
 	if a.pulled != nil && err == nil {
 		a.pulled.Leave(ctx)
 	}
@@ -43,6 +51,21 @@ func (a *Agent) Leave(ctx context.Context) error {
 		err = errors.Join(err, fmt.Errorf("remove the task database: %w", rmErr))
 	}
 	return errors.Join(err, proxyErr)
+}
+
+// announceLeave tells the leader that this node's tasks have ended. If that fails, the node only looks failed.
+func (a *Agent) announceLeave(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, leaderconn.Timeout)
+	defer cancel()
+	conn, err := a.connect(ctx)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(leaderconn.Timeout))
+	if json.NewEncoder(conn).Encode(protocol.FromAgent{Left: a.cfg.Instance}) == nil {
+		_, _ = io.Copy(io.Discard, conn) // until the leader has stored it
+	}
 }
 
 // removeAll removes the containers and networks of this node from the engine.

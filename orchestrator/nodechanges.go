@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
 )
 
 // This file makes the planner react to changes of nodes. Observing a change only marks the node. The next pass, one run
@@ -179,11 +180,14 @@ func (x *pass) markTasksOn(n *node) {
 // replaced long before. After that time their resources are free again, and global jobs stop waiting for the node.
 const orphanAfter = 24 * time.Hour
 
-// setOrphanTimer makes a pass look at the node when it has been down for orphanAfter. Timers of nodes have no service.
+// setOrphanTimer makes a pass look at the node when it has been down for orphanAfter, or at once if it has left and so
+// has removed its containers. Timers of nodes have no service.
 func (p *Planner) setOrphanTimer(n *node) {
 	at := noTime
 	if n.obj != nil && n.tasks > 0 && !n.obj.DownSince.IsZero() {
-		at = p.clock.clamped(n.obj.DownSince).Add(orphanAfter)
+		if at = p.clock.clamped(n.obj.DownSince); n.obj.Status.Message != nodeleft.Message {
+			at = at.Add(orphanAfter)
+		}
 	}
 	p.clock.timers.set(timerKey{slot: n.num}, at)
 }
@@ -197,7 +201,7 @@ func (p *Planner) clampOrphanTimers() {
 	}
 }
 
-// orphanTasksOf gives up the tasks of nodes that have been down for orphanAfter.
+// orphanTasksOf gives up the tasks of nodes that have left, or have been down for orphanAfter.
 func (x *pass) orphanTasksOf(lost []*node) {
 	for _, n := range lost {
 		before := x.tx.changes

@@ -16,6 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
 	"github.com/miniswarm/miniswarm/internal/service/oneoff"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -262,12 +263,14 @@ func (s *sim) nodeCommand(args []string) error {
 			break
 		}
 		switch args[0] {
-		case "down", "stop": // the machine, or only its daemon
+		case "down", "stop", "leave": // "stop" is only for the daemon
 			s.down[id] = true
 			s.editNode(id, func(n *cluster.Node) {
 				n.Status.State, n.Status.Message, n.DownSince = swarm.NodeStateDown, "", s.now
 				if args[0] == "stop" {
 					n.Status.Message = cluster.DaemonStoppedMessage
+				} else if args[0] == "leave" {
+					n.Status.Message = nodeleft.Message
 				}
 			})
 		case "unknown":

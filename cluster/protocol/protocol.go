@@ -71,6 +71,9 @@ type FromAgent struct {
 	Usage     *Usage       `json:",omitempty"`
 	Proxy     *ProxyStatus `json:",omitempty"`
 	Busy      *Busy        `json:",omitempty"`
+	// Left takes the place of the first Hello once the node has left the cluster and removed its containers. It is the
+	// Instance of its last session. The leader responds by closing the connection, as do those up to 0.9, which ignore it.
+	Left string `json:",omitempty"`
 }
 
 // Busy lists the draining tasks to which the node's proxy has requests open, without streams. It replaces the previous

@@ -3,7 +3,7 @@
 //
 // These are pure, so the planner may use them:
 //
-//   - nodename returns a node's display name.
+//   - nodename returns a node's display name, and nodeleft marks one that has left.
 //   - tasktime says when a task got its state, and how long a new task is watched by default.
 //   - wallclock has the rules for times from a clock that was wrong.
 //   - silence says when so many nodes are unreachable that the leader doubts itself.

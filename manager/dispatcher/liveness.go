@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
 	"github.com/miniswarm/miniswarm/internal/base/silence"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
@@ -234,6 +235,18 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 			"effect", "its replicas move to other nodes where possible",
 			"todo", "unless you stopped it, check that machine, its miniswarm daemon and its network")
 	}
+}
+
+// storeLeave marks a node as Down because it has left. It always returns an error, which ends the connection.
+func (d *Dispatcher) storeLeave(ctx context.Context, nodeID, instance string) error {
+	n := d.cfg.Store.Snapshot().Node(nodeID)
+	if n == nil || n.Instance != instance { // a clone must not end the tasks of the machine that runs them
+		return explainedError{errors.New("a removed or duplicate node has left the cluster")}
+	}
+	status := swarm.NodeStatus{State: swarm.NodeStateDown, Message: nodeleft.Message, Addr: n.Status.Addr}
+	change := cluster.PatchNode(nodeID, cluster.NodePatch{Status: &status})
+	_, err := d.cfg.Store.Propose(ctx, &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{change}})
+	return explainedError{errors.Join(errors.New(nodeleft.Message), err)}
 }
 
 // lastHeardLocked returns when the node was last heard. A node that was not heard in this term counts as heard when all

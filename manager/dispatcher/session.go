@@ -238,6 +238,9 @@ func (s *session) readHello(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if first.Left != "" {
+		return s.d.storeLeave(ctx, s.nodeID, first.Left)
+	}
 	if first.Hello == nil {
 		return explainedError{fmt.Errorf("node %s sent an unexpected first message; "+
 			"check that it runs the same version of miniswarm as this manager", s.nodeID)}

@@ -229,6 +229,11 @@ func (w *world) connectAs(nodeID, instance string) *fakeAgent {
 
 // connectWithHello opens a session with this hello.
 func (w *world) connectWithHello(nodeID string, hello protocol.Hello) *fakeAgent {
+	return w.connectWith(nodeID, protocol.FromAgent{Hello: &hello})
+}
+
+// connectWith opens the connection of a session, and sends its first message.
+func (w *world) connectWith(nodeID string, first protocol.FromAgent) *fakeAgent {
 	server, client := net.Pipe()
 	a := &fakeAgent{
 		w:        w,
@@ -255,7 +260,7 @@ func (w *world) connectWithHello(nodeID string, hello protocol.Hello) *fakeAgent
 	}
 	go a.read(in)
 	go a.write()
-	a.send(protocol.FromAgent{Hello: &hello})
+	a.send(first)
 	go func() {
 		tick := time.NewTicker(250 * time.Millisecond)
 		defer tick.Stop()

@@ -131,7 +131,10 @@ func TestLeave(t *testing.T) {
 			}
 			return nil
 		})
-		c.leaveSpare(t)
+		c.miniswarm(t, "vm4", "leave")
+		expectParts(t, c.run(ctx, t, "vm1", nil, "doctor").out, "vm4 has left the cluster", "'miniswarm node rm vm4'")
+		c.waitForOutput(t, "vm1", "node ps vm4", "Orphaned")
+		c.miniswarm(t, "vm1", "node", "rm", "vm4")
 		what := fmt.Sprintf("nothing of the cluster is left on vm4 (round %d)", round+1)
 		eventually(t, what, stepTimeout, func() error {
 			if err := sameState(before, c.machineState(t, "vm4")); err != nil {

@@ -1,6 +1,7 @@
 package problems
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -43,4 +45,14 @@ func TestAdviceForADeadNodeNamesItsVolumes(t *testing.T) {
 	standby := cluster.SpareCopy{From: nodes[0].ID, Node: nodes[1].ID, Taken: w.Now()}
 	step(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Copies: []cluster.SpareCopy{standby}})))
 	expect("volume move --from-copy data node2")
+}
+
+func TestANodeThatHasLeftIsNoFailure(t *testing.T) {
+	n := &cluster.Node{}
+	n.ID, n.Description.Hostname = "n", "vm2"
+	n.Status = swarm.NodeStatus{State: swarm.NodeStateDown, Message: nodeleft.Message}
+	want := Bad("nodes", "Run 'miniswarm node rm vm2'.", "vm2 has left the cluster")
+	if got := Nodes(snapshot(t, time.Now(), cluster.CreateOf(n)))[0]; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
 }

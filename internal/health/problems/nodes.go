@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -41,6 +42,10 @@ func Nodes(snap *cluster.Snapshot) []Finding {
 	ready, unavailable := 0, 0
 	for n := range snap.Nodes() {
 		ref := Reference(snap, n)
+		removeDown := "'miniswarm node rm " + ref + "'"
+		if n.Spec.Role == swarm.NodeRoleManager {
+			removeDown = removeManager(ref)
+		}
 		switch {
 		case n.EngineGone():
 			out = append(out, Broken(check, "On that node, run 'systemctl start docker'; if the engine hangs, "+
@@ -57,12 +62,11 @@ func Nodes(snap *cluster.Snapshot) []Finding {
 				"If that is the same machine, run "+remove+"."+volumeplace.LossAdvice(snap, n),
 				"%s (%s) is %s, and a new node has its host name and address", nodename.Of(n), n.Status.Addr, n.Status.State,
 			).About(NodeSubject(n.ID)).At(n.ID))
+		case n.Status.Message == nodeleft.Message:
+			out = append(out, Bad(check, "Run "+removeDown+"."+volumeplace.LossAdvice(snap, n),
+				"%s has left the cluster", nodename.Of(n)))
 		case n.Spec.Availability == swarm.NodeAvailabilityDrain:
-			remove := "'miniswarm node rm " + ref + "'"
-			if n.Spec.Role == swarm.NodeRoleManager {
-				remove = removeManager(ref)
-			}
-			out = append(out, Bad(check, "If it will not come back, run "+remove+"."+volumeplace.LossAdvice(snap, n),
+			out = append(out, Bad(check, "If it will not come back, run "+removeDown+"."+volumeplace.LossAdvice(snap, n),
 				"%s is drained and %s: %s", nodename.Of(n), n.Status.State, n.Status.Message))
 		default:
 			start, remove := StartMachine, removeNode(ref)
