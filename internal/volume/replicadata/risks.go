@@ -115,16 +115,7 @@ func RollbackWarnings(snap *cluster.Snapshot, svc *cluster.Service, to swarm.Ser
 				to.Name, m.Target, m.Source))
 		}
 	}
-	var paths []string
-	for t := range snap.TasksOfService(svc.ID) {
-		for _, v := range Volumes(t) {
-			if v.Written || !AreNamedOn(snap.Node(t.NodeID)) { // older nodes do not tell
-				paths = append(paths, v.Target)
-			}
-		}
-	}
-	slices.Sort(paths)
-	for _, target := range slices.Compact(paths) {
+	for _, target := range WrittenPaths(snap, svc) {
 		risk := Risk(svc.Spec, to, target, !Supported(snap))
 		if risk == "" && to.Mode.Replicated != nil && settings.Replicas(&to) < settings.Replicas(&svc.Spec) {
 			risk = "which the replicas that the rollback removes leave behind " + staysOutdated
@@ -135,6 +126,21 @@ func RollbackWarnings(snap *cluster.Snapshot, svc *cluster.Service, to swarm.Ser
 		}
 	}
 	return warnings
+}
+
+// WrittenPaths returns the sorted paths of the replica volumes that a service's tasks may have written to.
+func WrittenPaths(snap *cluster.Snapshot, svc *cluster.Service) (paths []string) {
+	for t := range snap.TasksOfService(svc.ID) {
+		n := snap.Node(t.NodeID)
+		isUnreported := t.NodeID != "" && (!AreNamedOn(n) || n.Status.State != swarm.NodeStateReady)
+		for _, v := range Volumes(t) {
+			if v.Written || isUnreported {
+				paths = append(paths, v.Target)
+			}
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
 }
 
 // HowToStartAfresh returns the advice for a replica volume that keeps a new version from arriving.

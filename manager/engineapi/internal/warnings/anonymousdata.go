@@ -49,9 +49,7 @@ func AnonymousData(
 		}
 	}
 	if len(nodes) == 0 && replicadata.Kept(snap, svc) { // as in a crash loop
-		for t := range snap.TasksOfService(svc.ID) {
-			paths = append(paths, replicadata.Paths(t)...)
-		}
+		paths = append(paths, replicadata.WrittenPaths(snap, svc)...)
 	}
 	slices.Sort(paths)
 	return slices.Compact(paths), nil
