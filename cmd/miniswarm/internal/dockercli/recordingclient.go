@@ -98,6 +98,8 @@ type recordingClient struct {
 	// showStopped makes ServiceRemove record the tasks that it stops.
 	showStopped bool
 	stopped     []stoppedTask
+	// removed has the arguments of ServiceRemove: names, ids or their prefixes.
+	removed []string
 	// showOneOffs makes TaskList return one-off tasks too.
 	showOneOffs bool
 	// networkErrs are the errors of NetworkRemove.
@@ -180,6 +182,7 @@ func (r *recordingClient) ServiceRemove(ctx context.Context, id string) error {
 	if r.showStopped {
 		r.stopped = append(r.stopped, runningTasks(ctx, r.APIClient, id)...)
 	}
+	r.removed = append(r.removed, id)
 	return r.APIClient.ServiceRemove(ctx, id)
 }
 

@@ -181,6 +181,7 @@ func reportKeptVolumes(rc *recordingCLI, cmd *cobra.Command) {
 		for _, line := range rc.recorder().wayBack {
 			fmt.Fprintln(rc.Err(), line)
 		}
+		before = volumesOf(rc.recorder().removed, before) // other commands may remove services meanwhile
 		if len(before) == 0 {
 			return err
 		}
@@ -189,6 +190,14 @@ func reportKeptVolumes(rc *recordingCLI, cmd *cobra.Command) {
 		}
 		return err
 	}
+}
+
+// volumesOf drops the entries that none of these services uses.
+func volumesOf(services []string, entries []volumelist.Entry) []volumelist.Entry {
+	isMeant := func(s volumelist.Service) bool {
+		return slices.ContainsFunc(services, func(ref string) bool { return s.Name == ref || strings.HasPrefix(s.ID, ref) })
+	}
+	return slices.DeleteFunc(entries, func(e volumelist.Entry) bool { return !slices.ContainsFunc(e.Services, isMeant) })
 }
 
 // keptVolumes returns the lines about the volumes whose last service was removed, "" if there are none.
