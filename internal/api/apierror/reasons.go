@@ -196,7 +196,8 @@ var (
 	NetworkDriver = reason("network-driver", "", "of type NetworkDriver is not supported",
 		"Use the driver overlay.")
 	SubnetOverlaps = reason("subnet-overlaps", FieldIPAM, "overlaps with network",
-		"Choose another subnet, or leave it out to get a free one.")
+		"Choose another subnet, or leave it out to get a free one.\n"+
+			"If you no longer need the other network, remove it with 'miniswarm network rm NETWORK'.")
 	IPAMDriver = reason("ipam-driver", FieldIPAM, "error during lookup of plugin",
 		"Only the default IPAM driver is supported. Leave the IPAM driver out.")
 	BadSubnetSize = reason("bad-subnet-size", "", "subnet size is out of range",

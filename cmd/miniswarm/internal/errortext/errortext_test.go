@@ -18,6 +18,9 @@ func TestNextSteps(t *testing.T) {
 		!strings.HasPrefix(got[1], "Run 'miniswarm leave'") {
 		t.Errorf("got %q", got)
 	}
+	if got := withNextSteps("subnet 10.1.0.0/24 overlaps with network old"); !strings.Contains(got, "network rm") {
+		t.Errorf("got %q", got)
+	}
 	for _, text := range []string{
 		"something else",
 		converge.OutputPrefix + "invalid Role",
