@@ -127,6 +127,9 @@ func (p *rfc2136) send(ctx context.Context, m *dns.Msg) (*dns.Msg, error) {
 	case response.Rcode == dns.RcodeNotAuth:
 		return nil, fmt.Errorf("%w: %s does not serve the zone to this key (NOTAUTH); check its zones and views",
 			ErrDenied, p.address)
+	case signature == nil && response.Rcode == dns.RcodeRefused && m.Opcode == dns.OpcodeQuery:
+		// Knot refuses a name outside its zones before it checks the key. The rest of that response is unverified.
+		return new(dns.Msg).SetRcode(m, dns.RcodeRefused), nil
 	case signature == nil || err != nil:
 		return nil, fmt.Errorf("the response of DNS server %s (%s) has no valid signature; check that the server has "+
 			"the key, and that nothing intercepts DNS traffic", p.address, dns.RcodeToString[response.Rcode])

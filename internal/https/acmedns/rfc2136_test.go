@@ -69,9 +69,9 @@ func TestABrokenPrimaryIsNoMissingZone(t *testing.T) {
 func TestUnverifiedResponses(t *testing.T) {
 	sign := func(m *dns.Msg) { m.SetTsig("miniswarm.", dns.HmacSHA256, fudgeSeconds, time.Now().Unix()) }
 	for hint, respond := range map[string]func(*dns.Msg) bool{
-		"no response":            func(*dns.Msg) bool { return false },
-		"(REFUSED) has no valid": func(m *dns.Msg) bool { m.Rcode = dns.RcodeRefused; return true },
-		"(NOERROR) has no valid": func(m *dns.Msg) bool { sign(m); return true },
+		"no response":             func(*dns.Msg) bool { return false },
+		"(NXDOMAIN) has no valid": func(m *dns.Msg) bool { m.Rcode = dns.RcodeNameError; return true },
+		"(NOERROR) has no valid":  func(m *dns.Msg) bool { sign(m); return true },
 		"BADTIME": func(m *dns.Msg) bool {
 			sign(m)
 			m.Rcode, m.IsTsig().Error = dns.RcodeNotAuth, dns.RcodeBadTime
@@ -83,5 +83,30 @@ func TestUnverifiedResponses(t *testing.T) {
 			_, err := newClient(t, n, RFC2136, testINI).Zone(t.Context(), "example.test")
 			wantFailure(t, err, hint)
 		})
+	}
+}
+
+// Knot DNS does not sign the refusal of a name outside its zones.
+func TestAnUnsignedRefusalMeansNoZone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		refuse := func(m *dns.Msg) bool {
+			header := dns.RR_Header{Name: m.Question[0].Name, Rrtype: dns.TypeNS, Class: dns.ClassINET}
+			m.Rcode, m.Authoritative, m.Answer = dns.RcodeRefused, true, []dns.RR{&dns.NS{Hdr: header, Ns: "forged.test."}}
+			return true
+		}
+		c := newClient(t, fakeDNS(map[string]func(*dns.Msg) bool{"[::1]:53": refuse}), RFC2136, testINI)
+		_, err := c.Zone(t.Context(), "example.test")
+		wantError(t, err, ErrOutsideZones)
+		wantFailure(t, c.Add(t.Context(), Zone{Name: "example.test"}, "example.test", "value"), "(REFUSED) has no valid")
+	})
+}
+
+func TestAChallengeInAZoneOfItsOwn(t *testing.T) {
+	const zone = "_acme-challenge.example.test"
+	s := bindtest.Start(t, bindtest.Options{Zones: map[string]string{zone: ""}})
+	c := newClient(t, only(s), RFC2136, s.Credentials())
+	wantError(t, c.Add(t.Context(), zoneOf(t, c, "*.example.test"), "*.example.test", "value"), nil)
+	if got := fmt.Sprint(s.TXT(t, zone)); got != "[value]" {
+		t.Errorf("the record has %s", got)
 	}
 }
