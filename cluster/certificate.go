@@ -20,7 +20,8 @@ type Certificate struct {
 	// every node can answer the CA's challenges.
 	Thumbprint string `json:",omitempty"`
 
-	// Source and Origin say where Chain came from. Origin is the URL of an ACME directory, or the id of a secret.
+	// Source and Origin say where Chain came from. Origin is the URL of an ACME directory, the id of a secret, or the
+	// wildcard whose certificate was copied.
 	Source CertificateSource `json:",omitempty"`
 	Origin string            `json:",omitempty"`
 	// Issuer, NotBefore and NotAfter repeat what Chain says.

@@ -121,6 +121,22 @@ func TestDNSNameAndWildcard(t *testing.T) {
 	}
 }
 
+func TestDNSNameBelowAWildcardIsOrderedOnlyWithoutIt(t *testing.T) {
+	const below = "a." + shop
+	s := newDNSRig(t, "")
+	s.deploy(shop+","+wildcard, "")
+	stop := s.start()
+	s.awaitCertificate(nil)
+	s.await("the wildcard is valid", func() bool { return s.shown(wildcard).State == api.DomainValid })
+	s.deploy(shop+","+wildcard+","+below, "")
+	s.await("the name is valid", func() bool { return s.shown(below).State == api.DomainValid })
+	s.expectOrders(2)
+	s.deploy(shop+","+below, "")
+	s.await("the name has its own certificate", func() bool { return fromThisCA(s.Snapshot().Certificate(below)) })
+	stop()
+	s.expectOrders(3)
+}
+
 func TestDNSLeaderDiesAtEachStep(t *testing.T) {
 	s := newDNSRig(t, "")
 	for fatal, died := 1, true; died; fatal++ {

@@ -154,6 +154,10 @@ func (p *planner) provide(c *cluster.Certificate, secrets []string) error {
 		c.Problem = cmp.Or(why, problemf(codeNoProvider,
 			"Run 'miniswarm update --acme-dns PROVIDER:SECRET', or provide a certificate with --domain-certificate.",
 			"a wildcard needs the DNS challenge, and the cluster has no DNS provider"))
+	case p.mayShareWildcard(c):
+		w := p.snap.Certificate(domain.WildcardOf(c.Name))
+		c.Chain, c.Key, c.Source, c.Origin, c.Issuer = w.Chain, w.Key, w.Source, w.Name, w.Issuer
+		c.NotBefore, c.NotAfter, c.Problem = w.NotBefore, w.NotAfter, problem{}
 	default:
 		if isPrecheckProblem(before) {
 			c.Problem = before
@@ -161,6 +165,19 @@ func (p *planner) provide(c *cluster.Certificate, secrets []string) error {
 		return p.delegate(c)
 	}
 	return nil
+}
+
+// mayShareWildcard reports whether a copy of its wildcard's certificate saves c an order. If the wildcard goes away, or
+// its renewal is overdue, the copy serves until c has its own. A name that has its own keeps renewing it, which does
+// not count against the CA's limit for new names.
+func (p *planner) mayShareWildcard(c *cluster.Certificate) bool {
+	w := p.snap.Certificate(domain.WildcardOf(c.Name))
+	if w == nil || w.Thumbprint == "" || w.Origin != p.settings.directory {
+		return false
+	}
+	hasOwn := c.Source == cluster.SourceACME && c.Origin != w.Name || c.Ordering.Key != nil
+	isOverdue := w.NotAfter.Sub(p.now) < w.NotAfter.Sub(w.NotBefore)/6
+	return !hasOwn && !isOverdue
 }
 
 func (p *planner) sign(c *cluster.Certificate) error {
