@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/docker/docker/api/types/versions"
 )
 
 // Edits reach a directory to which tasks have written, also after it has moved, and local data does not.
@@ -90,4 +92,55 @@ func TestMissingDirectoryIsWritableWithoutCapabilities(t *testing.T) {
 		c.untilPrinted(t, "service exec "+service+".1 /witness file /data/journal", "/data/journal")
 	}
 	expectParts(t, c.printed(t, "stack", "deploy", "-c", file, "missing"), "missing_root is unchanged")
+}
+
+// Each subpath of a new volume gets the image's owner, as a whole volume does.
+func TestSubpathsOfANewVolumeAreWritable(t *testing.T) {
+	c := sharedCluster(t)
+	dir := filepath.Dir(writeFile(t, "Dockerfile", "FROM "+c.witness+":1\nCOPY --chown=2999:2999 root /\n"))
+	c.runOn(t, "vm1", "mkdir", "-p", "-m", "700", dir+"/root/data")
+	image, err := c.BuildImage(t.Context(), "vm1", dir, "subpath-data:1")
+	must(t, err)
+	if versions.LessThan(strings.TrimSpace(c.runOn(t, "vm1", "docker", "version", "-f", "{{.Server.APIVersion}}")), "1.45") {
+		t.Skip("subpaths need Docker Engine 26")
+	}
+	c.printed(t, "stack", "deploy", "-c", writeFile(t, "compose.yml", `services:
+  db:
+    image: `+image+`
+    user: "2999"
+    command: [journal, /data/journal]
+    volumes:
+      - {type: volume, source: all, target: /data, volume: {subpath: db/data}}
+      - {type: volume, source: all, target: /logs, volume: {subpath: logs}}
+    deploy: {update_config: {monitor: 1ms}}
+volumes: {all: {}}
+`), "parts")
+	c.untilPrinted(t, "service exec parts_db.1 /witness file /data/journal", "/data/journal")
+	expectParts(t, c.printed(t, "stack", "rm", "--wait", "parts"), "were kept: parts_all on")
+}
+
+// A crash loop is no sign that tasks have written to a file.
+func TestARepairedFileIsReportedAsDeployed(t *testing.T) {
+	c := sharedCluster(t)
+	const dir = "/etc/e2e-repair" // each host has its own /etc
+	defer c.runOn(t, "vm1", "rm", "-rf", dir)
+	deploy := func(settings, key string, code int) string {
+		c.runScript(t, "vm1", "mkdir -p "+dir+"; echo "+settings+" >"+dir+"/settings.php")
+		return c.deployFrom(t, dir, `services:
+  web:
+    image: `+c.witness+`:1
+    `+key+`
+    volumes: ["./settings.php:/settings.php"]
+    deploy: {placement: {constraints: [node.hostname==vm2]}, update_config: {monitor: 1ms}}
+`, code, "repair")
+	}
+	const read = "service exec repair_web.1 /witness file /settings.php"
+	const crashes = "command: [exit, '1']"
+	deploy("typo", crashes, 1)
+	expectNone(t, deploy("fixed", "environment: [SAVE=/settings.php]", 0), "NOT deployed", "tasks wrote")
+	c.untilPrinted(t, read, "fixed")
+
+	deploy("fixed", crashes, 1) // the previous task writes as it stops
+	expectParts(t, deploy("again", "", 0), "has data that tasks wrote", "Edits NOT deployed")
+	expectNone(t, c.printed(t, strings.Fields(read)...), "again", "fixed")
 }
