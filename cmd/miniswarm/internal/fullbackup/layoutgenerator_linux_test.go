@@ -118,10 +118,17 @@ func (l layout) isOrdinary() bool {
 }
 
 // isPlain reports whether a move to an empty machine must work: there is one stack, which writes to all of its mounts,
-// and no link or disk.
+// and no link or disk. A directory that the deployment creates within another is a second volume, and cannot move.
 func (l layout) isPlain() bool {
+	var mounts []layoutMount
 	for _, s := range l.services {
-		if s.stack != "shop" || slices.ContainsFunc(s.mounts, func(m layoutMount) bool { return m.readOnly }) {
+		if mounts = append(mounts, s.mounts...); s.stack != "shop" {
+			return false
+		}
+	}
+	for _, m := range mounts {
+		encloses := func(o layoutMount) bool { return o.path != "" && strings.HasPrefix(m.path, o.path+"/") }
+		if m.readOnly || l.late[m.path] && slices.ContainsFunc(mounts, encloses) {
 			return false
 		}
 	}
