@@ -91,6 +91,9 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	if err := c.createWithHosts(ctx, want, node); err != nil {
 		return c.explainMissingFiles(err)
 	}
+	if err := c.provideLateSubpaths(ctx, want); err != nil {
+		return err
+	}
 	if err := c.prepareHosts(ctx); err != nil {
 		return err
 	}

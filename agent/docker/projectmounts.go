@@ -36,6 +36,18 @@ func (c *Controller) provideProjectMounts(ctx context.Context, want *Container) 
 	return c.rt.Project.Provide(ctx, c.task.ID, want.Host.Mounts, adapt)
 }
 
+// provideLateSubpaths creates the subpaths of the volumes that the new container also mounts whole. The engine has
+// filled those from the image by now.
+func (c *Controller) provideLateSubpaths(ctx context.Context, want *Container) error {
+	subpaths := slices.DeleteFunc(slices.Clone(want.Host.Mounts), func(m mount.Mount) bool {
+		return !projectmounts.WritesToSubpath(m) || cluster.IsProjectMount(m)
+	})
+	if c.rt.Project == nil || len(subpaths) == 0 {
+		return nil
+	}
+	return c.rt.Project.Provide(ctx, c.task.ID, subpaths, nil)
+}
+
 // ProjectEdits applies edits, which are changes to a project's directories between deployments, to the volumes that
 // were filled from those directories.
 type ProjectEdits interface {

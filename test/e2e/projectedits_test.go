@@ -99,12 +99,20 @@ func TestSubpathsOfANewVolumeAreWritable(t *testing.T) {
 	c := sharedCluster(t)
 	dir := filepath.Dir(writeFile(t, "Dockerfile", "FROM "+c.witness+":1\nCOPY --chown=2999:2999 root /\n"))
 	c.runOn(t, "vm1", "mkdir", "-p", "-m", "700", dir+"/root/data")
+	c.runScript(t, "vm1", "cd "+dir+"/root; mkdir site; echo from the image >site/index")
 	image, err := c.BuildImage(t.Context(), "vm1", dir, "subpath-data:1")
 	must(t, err)
 	if versions.LessThan(strings.TrimSpace(c.runOn(t, "vm1", "docker", "version", "-f", "{{.Server.APIVersion}}")), "1.45") {
 		t.Skip("subpaths need Docker Engine 26")
 	}
+	c.onAllHosts(t, "docker volume create parts-empty")
 	c.printed(t, "stack", "deploy", "-c", writeFile(t, "compose.yml", `services:
+  both:
+    image: `+image+`
+    volumes:
+      - empty:/site
+      - {type: volume, source: empty, target: /uploads, volume: {subpath: uploads}}
+    deploy: {restart_policy: {condition: none}, update_config: {monitor: 1ms}}
   db:
     image: `+image+`
     user: "2999"
@@ -113,10 +121,11 @@ func TestSubpathsOfANewVolumeAreWritable(t *testing.T) {
       - {type: volume, source: all, target: /data, volume: {subpath: db/data}}
       - {type: volume, source: all, target: /logs, volume: {subpath: logs}}
     deploy: {update_config: {monitor: 1ms}}
-volumes: {all: {}}
+volumes: {all: {}, empty: {name: parts-empty}}
 `), "parts")
+	c.untilPrinted(t, "service exec parts_both.1 /witness file /site/index", "from the image")
 	c.untilPrinted(t, "service exec parts_db.1 /witness file /data/journal", "/data/journal")
-	expectParts(t, c.printed(t, "stack", "rm", "--wait", "parts"), "were kept: parts_all on")
+	expectParts(t, c.printed(t, "stack", "rm", "--wait", "parts"), "were kept", "parts_all on")
 }
 
 // A crash loop is no sign that tasks have written to a file.

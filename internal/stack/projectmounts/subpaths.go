@@ -27,14 +27,17 @@ func (s *Store) provideSubpath(ctx context.Context, m mount.Mount, mounts []moun
 	if s.volumes == nil {
 		return errNoVolumes
 	}
-	driver := m.VolumeOptions.DriverConfig
-	asksForPlain := driver == nil || len(driver.Options) == 0 && (driver.Name == "" || driver.Name == "local")
-	// The engine fills a volume from the image only if it is empty.
+	// The engine fills a volume from the image only if it is empty, so the subpath waits until the container exists.
 	fills := func(o mount.Mount) bool {
 		return o.Source == m.Source && (o.VolumeOptions == nil || o.VolumeOptions.Subpath == "" && !o.VolumeOptions.NoCopy)
 	}
+	if slices.ContainsFunc(mounts, fills) {
+		return nil
+	}
+	driver := m.VolumeOptions.DriverConfig
+	asksForPlain := driver == nil || len(driver.Options) == 0 && (driver.Name == "" || driver.Name == "local")
 	v, err := s.volumes.InspectVolume(ctx, m.Source)
-	if cerrdefs.IsNotFound(err) && m.Source != "" && asksForPlain && !slices.ContainsFunc(mounts, fills) {
+	if cerrdefs.IsNotFound(err) && m.Source != "" && asksForPlain {
 		v, err = s.volumes.CreateVolume(ctx, m.Source, m.VolumeOptions.Labels)
 	}
 	if err != nil || !isPlain(v) {
