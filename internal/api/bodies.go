@@ -134,6 +134,8 @@ type DrainImagesResponse struct {
 // NodeWarningsResponse says which replicas a change of a node parts from their volumes, and how to keep the data.
 type NodeWarningsResponse struct {
 	Warnings []string
+	// Notes are advice that can wait.
+	Notes []string `json:",omitempty"`
 	// Losses name the data that a drain of an older node loses. The query "losses" asks for them instead.
 	Losses []string `json:",omitempty"`
 }

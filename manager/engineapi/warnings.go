@@ -5,6 +5,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/warnings"
 )
@@ -20,7 +21,8 @@ func nodeWarnings(c Manager, w http.ResponseWriter, r *http.Request, req api.Pla
 		return reply(w, http.StatusOK, api.NodeWarningsResponse{Warnings: []string{}, Losses: losses})
 	}
 	messages := append([]string{}, volumeplace.NodeWarnings(snap, n, req.Spec)...) // a list in JSON
-	return reply(w, http.StatusOK, api.NodeWarningsResponse{Warnings: messages})
+	notes := members.ActivationNotes(snap, n, req.Spec)
+	return reply(w, http.StatusOK, api.NodeWarningsResponse{Warnings: messages, Notes: notes})
 }
 
 // readinessSource knows which tasks of updates could not be compared with the old replicas. It is not part of

@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -48,6 +49,9 @@ func (s *Simulation) RunNodes(more func() bool) NodesResponse {
 		fmt.Fprintf(&b, "node %s would %s\n", name, verb)
 		for _, c := range changes {
 			fmt.Fprintf(&b, "  %s\n", c)
+		}
+		for _, note := range members.ActivationNotes(s.before, old, &n.Spec) {
+			fmt.Fprintf(&b, "  note: %s\n", note)
 		}
 	}
 	result := s.play(more)

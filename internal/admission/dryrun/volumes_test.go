@@ -208,7 +208,7 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 				w.changeNode2(drain)
 				return w.changeNode2(func(s *swarm.NodeSpec) { s.Availability = swarm.NodeAvailabilityActive })
 			},
-			"db stays on node3|'miniswarm volume move data node2'",
+			"node node2 would be updated|!Warning|!volume move",
 		},
 		"a job": {
 			func(w dataWorld) string {

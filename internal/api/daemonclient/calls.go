@@ -89,9 +89,8 @@ func DrainImages(ctx context.Context, cl client.APIClient, node api.PlannedNode)
 }
 
 // NodeWarnings says which replicas a change of a node parts from their volumes.
-func NodeWarnings(ctx context.Context, cl client.APIClient, node api.PlannedNode) ([]string, error) {
-	response, err := call[api.NodeWarningsResponse](ctx, cl, api.NodeWarnings.Method(), api.NodeWarnings.Path(), node, "")
-	return response.Warnings, err
+func NodeWarnings(ctx context.Context, cl client.APIClient, node api.PlannedNode) (api.NodeWarningsResponse, error) {
+	return call[api.NodeWarningsResponse](ctx, cl, api.NodeWarnings.Method(), api.NodeWarnings.Path(), node, "")
 }
 
 // Notify sets the URL to which the cluster reports failures, or removes it if url is empty.

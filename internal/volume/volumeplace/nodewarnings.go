@@ -9,7 +9,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
-	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
 // This file builds the warnings about replicas that lose access to their local volumes when a node is drained,
@@ -60,18 +59,6 @@ func dependents(snap *cluster.Snapshot, n *cluster.Node) (all []dependent) {
 				if nodes := snap.VolumeNodes(name); len(nodes) == 1 && nodes[0] == n.ID {
 					add(name, 0)
 				}
-			}
-		}
-	}
-	return all
-}
-
-// pathDependents is [dependents] for host paths. It names no replicas.
-func pathDependents(snap *cluster.Snapshot, n *cluster.Node) (all []dependent) {
-	for s := range snap.Services() {
-		for _, h := range hostdata.Of(&s.Spec) {
-			if Concurrency(&s.Spec) > 0 && NodeOfPaths(snap, &s.Spec) == n.ID {
-				all = append(all, dependent{Place: Place{h.Volume, n.ID}, service: s})
 			}
 		}
 	}
@@ -159,32 +146,8 @@ func NodeWarnings(snap *cluster.Snapshot, n *cluster.Node, spec *swarm.NodeSpec)
 				head+"no longer meets the service's constraints; "+howToKeep(snap, d.service, d.Place))
 		}
 	}
-	if n.Spec.Availability == swarm.NodeAvailabilityDrain && spec.Availability == swarm.NodeAvailabilityActive {
-		warnings = append(warnings, stayingAway(snap, n)...)
-	}
 	slices.Sort(warnings)
 	return warnings // all of them: replicas that only wait must not hide one that leaves its data behind
-}
-
-// stayingAway names the replicas that have left a node with their volumes. No rebalance brings them back, so two
-// members of a store may now fail together.
-func stayingAway(snap *cluster.Snapshot, n *cluster.Node) (warnings []string) {
-	told := make(map[*cluster.Service]bool) // the volumes of one service move together
-	for _, v := range n.Volumes() {
-		there := snap.Node(snap.Volume(v.Name).Follow(n.ID))
-		if there == nil || there.ID == n.ID {
-			continue
-		}
-		for _, d := range slices.Concat(dependents(snap, there), pathDependents(snap, there)) {
-			if d.Volume == v.Name && !told[d.service] {
-				told[d.service] = true
-				warnings = append(warnings, fmt.Sprintf("%s stays on %s, to which its data has moved; to bring it "+
-					"back, run 'miniswarm volume move %s %s'",
-					d.service.Spec.Name, nodeName(snap, there.ID), v.Name, nodeName(snap, n.ID)))
-			}
-		}
-	}
-	return warnings
 }
 
 func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string) {

@@ -106,12 +106,12 @@ func waitForDrain(ctx context.Context, rc *recordingCLI, node, name string, task
 		return err
 	}
 	// The leader also knows the replicas that were stranded before this command. An older leader does not.
-	warnings, _ := daemonclient.NodeWarnings(ctx, rec, api.PlannedNode{ID: node, Spec: &n.Spec})
-	if len(warnings) == 0 {
+	response, _ := daemonclient.NodeWarnings(ctx, rec, api.PlannedNode{ID: node, Spec: &n.Spec})
+	if len(response.Warnings) == 0 {
 		return errors.Join(stranded...)
 	}
 	return fmt.Errorf("node %s is drained, but %w:\n%s", n.Description.Hostname, converge.ErrStranded,
-		strings.Join(warnings, "\n"))
+		strings.Join(response.Warnings, "\n"))
 }
 
 const flagMoveVolumes = "move-volumes"

@@ -121,12 +121,15 @@ func (w nodeWarner) NodeRemove(ctx context.Context, id string, opts swarm.NodeRe
 func (w nodeWarner) warn(ctx context.Context, node api.PlannedNode, change func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, nodeWarningsTimeout)
 	defer cancel()
-	warnings, _ := daemonclient.NodeWarnings(ctx, w.APIClient, node) // leaders of earlier releases have none
+	response, _ := daemonclient.NodeWarnings(ctx, w.APIClient, node) // leaders of earlier releases have none
 	if err := change(); err != nil {
 		return err
 	}
-	for _, warning := range warnings {
+	for _, warning := range response.Warnings {
 		fmt.Fprintln(w.out, "Warning:", warning)
+	}
+	for _, note := range response.Notes {
+		fmt.Fprintln(w.out, note)
 	}
 	return nil
 }
