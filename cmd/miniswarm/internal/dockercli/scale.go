@@ -85,7 +85,7 @@ func printStopped(ctx context.Context, rc *recordingCLI, before []stoppedTask) {
 	}
 }
 
-// adviseOnScale makes "service scale" refuse a service with autoscaling, and warn if more replicas cannot help. It
+// adviseOnScale makes "service scale" refuse a service with autoscaling, and say if more replicas cannot help. It
 // leaves all other errors to Docker's command. It adds the services that run and get more replicas to growing.
 func adviseOnScale(rc *recordingCLI, cmd *cobra.Command, growing url.Values) {
 	run := cmd.RunE
@@ -114,8 +114,9 @@ func adviseOnScale(rc *recordingCLI, cmd *cobra.Command, growing url.Values) {
 		if len(growing) > 0 {
 			stats, _ := daemonclient.Read[usage.Stats](ctx, cl, api.Stats, growing) // an older leader diagnoses nothing
 			for _, s := range stats.Services {
-				if s.Verdict.Futile {
-					fmt.Fprintf(rc.Err(), "Warning: more replicas will not make %s faster (%s): %s\n",
+				// A service that keeps up is scaled for redundancy, or for load that is yet to come.
+				if s.Verdict.Futile && s.Verdict.Code != bottleneck.Idle {
+					fmt.Fprintf(rc.Err(), "More replicas will not make %s faster (%s): %s\n",
 						s.Name, s.Verdict, bottleneck.Sentence(s.Verdict))
 				}
 			}

@@ -53,15 +53,15 @@ func serveBottlenecks(t *testing.T, updates *atomic.Int32) (host string) {
 	return "unix://" + socket
 }
 
-func TestScaleWarnsOfEachServiceThatMoreReplicasCannotHelp(t *testing.T) {
+func TestScaleNamesEachSlowServiceThatMoreReplicasCannotHelp(t *testing.T) {
 	var updates atomic.Int32
 	host := serveBottlenecks(t, &updates)
 	for _, c := range []struct {
-		args              string
-		warnings, updates int
-		want              string
+		args           string
+		notes, updates int
+		want           string
 	}{
-		{"idle=3 throttled=3 waiting=3", 2, 3, "will not make waiting faster (waiting): why"},
+		{"idle=3 throttled=3 waiting=3", 1, 3, "will not make waiting faster (waiting): why"},
 		{"idle=1 waiting=2", 0, 2, ""},
 		{"idle=3 auto=3", 0, 0, "The other services were not scaled either."},
 	} {
@@ -73,7 +73,7 @@ func TestScaleWarnsOfEachServiceThatMoreReplicasCannotHelp(t *testing.T) {
 			}
 		}
 		text, sent := errs.String(), int(updates.Swap(0))
-		if strings.Count(text, "Warning:") != c.warnings || sent != c.updates || !strings.Contains(text, c.want) {
+		if strings.Count(text, "will not make") != c.notes || sent != c.updates || !strings.Contains(text, c.want) {
 			t.Errorf("%s: %d updates, and %q", c.args, sent, text)
 		}
 	}
