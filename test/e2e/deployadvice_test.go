@@ -42,13 +42,12 @@ func TestMovedTag(t *testing.T) {
 	dry := c.printed(t, "stack", "deploy", "--dry-run", "-c", file, "moved")
 	expectParts(t, dry, "moved_db would not change", "note: "+note, "pull_policy: missing")
 	out := c.printed(t, "stack", "deploy", "-c", file, "moved")
-	expectParts(t, out, "moved_db is unchanged", line, "pull_policy: missing")
+	expectParts(t, out, "moved_db is unchanged", line)
+	expectNone(t, out, "pull_policy")
 	if strings.Count(dry, note) != 2 || strings.Count(out, line) != 1 {
 		t.Errorf("want notes for cache and queue, then one line for both:\n%s%s", dry, out)
 	}
-	out = c.printed(t, "stack", "deploy", "--resolve-image=always", "-c", file, "moved")
-	expectParts(t, out, line)
-	expectNone(t, out, "pull_policy")
+	expectParts(t, c.printed(t, "stack", "deploy", "--resolve-image=always", "-c", file, "moved"), line)
 
 	dir := filepath.Dir(writeFile(t, "Dockerfile", "FROM "+c.witness+":1"))
 	pushed, err := c.BuildImage(t.Context(), "vm1", dir, "moving:1")

@@ -66,11 +66,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 	} else {
 		done.Headline, done.Done = fmt.Sprintf("Updating service %s (id: %s)", spec.Name, old.ID), "Updated"
 		if tag := specs.MovedTag(old.Spec, now.Spec); tag != "" {
-			line := "Tag " + tag + " has a new image"
-			if !d.OverridesPullPolicy {
-				line += "; give databases 'pull_policy: missing' to skip such updates"
-			}
-			d.warnOnce(line)
+			d.warnOnce("Tag " + tag + " has a new image")
 		}
 	}
 	return done, nil
