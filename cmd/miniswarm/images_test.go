@@ -372,6 +372,20 @@ func (p *project) intercept(t *testing.T, handled func(http.ResponseWriter, *htt
 	p.address = "tcp://" + server.Listener.Addr().String()
 }
 
+func TestUnbuiltImageIsNamedOnce(t *testing.T) {
+	p := newProject(t, "services: {web: {build: app, image: 'app:1'}, api: {build: gone, image: 'app:1'}}")
+	p.change(func() { p.inRegistry, p.history = "app:1", &fakeHistory{} })
+	if out, _ := p.deploy(t, 0); strings.Count(out, "uses image") != 2 || strings.Count(out, "add --build") != 1 {
+		t.Errorf("the first deployment:\n%s", out)
+	}
+	if out, _ := p.deploy(t, 0); strings.Contains(out, "uses image") {
+		t.Errorf("the second deployment:\n%s", out)
+	}
+	if out, _ := p.deploy(t, 0, "--dry-run"); strings.Count(out, "uses image") != 2 {
+		t.Errorf("a dry run:\n%s", out)
+	}
+}
+
 func TestFailedDeploymentNamesWhatWasNotBuilt(t *testing.T) {
 	p := newProject(t, "services: {web: {build: app, image: 'app:1'}}")
 	p.change(func() { p.inRegistry = "app:1" })

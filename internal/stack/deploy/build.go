@@ -134,10 +134,13 @@ func (b *builder) choose(ctx context.Context, sources *imageSources, key string)
 		build, _ := d.stack.Build(d.name, key) // a mistake in it matters only if it is used
 		name := compose.ServiceName(d.name, key)
 		if where := sources.find(ctx, name, written, build.Context); where != "" {
-			fmt.Fprintf(d.env.Err(), "Service %s uses image %s, %s. To build it from your files, add --build.\n",
-				name, written, where)
-			if sources.refusal == nil && !isAbsent(build.Context) {
+			line := fmt.Sprintf("Service %s uses image %s, %s.", name, written, where)
+			if canBuild := sources.refusal == nil && !isAbsent(build.Context); canBuild {
+				line += " To build it from your files, add --build."
 				d.reused = append(d.reused, name)
+			}
+			if d.release.notes.isNew(name, "is not built") { // another tag or origin is no news
+				fmt.Fprintln(d.env.Err(), line)
 			}
 			return "", nil
 		}
