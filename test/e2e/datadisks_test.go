@@ -130,7 +130,7 @@ func TestLinkedHostPath(t *testing.T) {
 func TestIncludedSystemPath(t *testing.T) {
 	s := newDiskStack(t, "media", "/run/media/me/a:/data, /run/media/me/b:/other", "miniswarm.backup.include: /data")
 	s.sh("mkdir -p /run/media/me/a /run/media/me/b; mount --bind device /run/media/me/a")
-	s.exits(t, 0, s.deploy, "which is in backups")
+	s.exits(t, 0, s.deploy, "/data: host path /run/media/me/a, ", ", in backups")
 	name := hostdata.Name("app", "/run/media/me/a")
 	s.waitForOutput(t, "vm1", "volume ls", name)
 	expectNone(t, s.exits(t, 0, s.backup+"1", "/run/media/me/b of service", "miniswarm.backup.include"), "partial")

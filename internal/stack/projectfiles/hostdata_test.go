@@ -93,6 +93,17 @@ func TestListedHostData(t *testing.T) {
 	}
 }
 
+func TestOnlyWarningsRepeatTheTable(t *testing.T) {
+	for mounts, want := range map[string]int{"/srv": 0, "./none": 0, "/none": 0, "./big": 1} {
+		w := newServer()
+		w.deploy(mounts)
+		namesNoVolume := func(l Line) bool { return l.InTable || !strings.Contains(l.Text, "volume s_") }
+		if printed := slices.DeleteFunc(w.news, namesNoVolume); len(printed) != want {
+			t.Errorf("%s: beside the table, a deployment says %v", mounts, printed)
+		}
+	}
+}
+
 func TestLabelsDecideOnBackups(t *testing.T) {
 	include, exclude := settings.BackupInclude.Label, settings.BackupExclude.Label
 	for _, item := range []string{"./big/", "/p/big", "other, /0", hostdata.Name("s", "/p/big")} {

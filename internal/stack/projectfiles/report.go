@@ -54,7 +54,7 @@ func (p *Plan) Lines() (lines []Line) {
 			addLine(p.levelOfOutcome(d), text, p.isInTable(d))
 		}
 		if level, text := p.backupLine(d); text != "" {
-			add(level, text) // the table lacks the size, by which the backup grows
+			addLine(level, text, level != Warning)
 		}
 		if d.fate == sent && !d.ReadOnly && d.local.Kind != Missing {
 			addLine(Note, "is writable: each replica keeps its own writes in a volume, which moves and is backed up; "+
@@ -73,20 +73,19 @@ func (p *Plan) Lines() (lines []Line) {
 	return lines
 }
 
-// isInTable reports whether a mount's outcome only says what and where it is, and nothing about edits or missing data.
+// isInTable reports whether a mount's outcome only says what and where it is, and nothing about edits or lost data.
 func (p *Plan) isInTable(d decision) bool {
 	switch d.fate {
 	case sent:
 		return d.local.Kind != Missing
 	case seeded:
 		isLost := d.exists && p.where(d) == ""
-		startsEmpty := !d.exists && d.local.Kind == Missing
-		return !isLost && !startsEmpty && !p.isEdited(d) && d.local.Err == nil
+		return !isLost && !p.isEdited(d) && d.local.Err == nil
 	case stays:
 		isPinned := d.node != nil && !d.node.Drained
 		return isPinned && !d.isOutdated && p.ownCopyNote(d) == ""
 	}
-	return d.fate == created && d.exists
+	return d.fate == created
 }
 
 func (p *Plan) levelOfOutcome(d decision) Level {
