@@ -149,6 +149,21 @@ func TestComparison(t *testing.T) {
 	}
 }
 
+func TestWrittenSystemFilesShareOneNote(t *testing.T) {
+	b := newBlog(flag)
+	b.web.Name = "blog-web-1"
+	b.db.Details.Written, b.web.Details.Written = []string{"/etc"}, []string{"/etc/nginx", "/usr/share/nginx"}
+	got := Decide(b.Facts).Warnings
+	if len(got) != 1 || strings.Contains(got[0], "Warning") ||
+		!strings.Contains(got[0], "blog-db-1 (/etc), blog-web-1 (/etc/nginx, /usr/share/nginx)") {
+		t.Errorf("got %q", got)
+	}
+	b.db.Details.Written = []string{"/data", "/etc"}
+	if got := Decide(b.Facts).Warnings; len(got) != 2 || !strings.HasPrefix(got[0], "Warning: container blog-db-1") {
+		t.Errorf("with data: got %q", got)
+	}
+}
+
 func TestWrittenDirectories(t *testing.T) {
 	var changes []container.FilesystemChange
 	for _, line := range strings.Fields(`C/data A/data/dump.rdb A/notes C/tmp A/tmp/x A/mnt A/mnt/volume C/opt D/opt/old

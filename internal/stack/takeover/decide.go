@@ -60,6 +60,8 @@ type Plan struct {
 type decider struct {
 	Facts
 	Plan
+	// systemWrites names the containers that have written only to packageTrees outside their mounts.
+	systemWrites []string
 }
 
 // Decide says whether the stack may be deployed, and what must be done to the project first.
@@ -153,6 +155,10 @@ func (d *decider) takeOver(p api.ComposeProject) {
 		if !d.Services[key].IsDeployed {
 			d.compare(d.Services[key], replicas[key])
 		}
+	}
+	if len(d.systemWrites) > 0 {
+		d.say("Changed system files, which images usually generate at startup, stay in the old containers: " +
+			strings.Join(d.systemWrites, ", ") + ".")
 	}
 }
 

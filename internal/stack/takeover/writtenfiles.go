@@ -17,7 +17,7 @@ import (
 // maxWritten limits the directories in a warning. A package upgrade in a container writes to hundreds.
 const maxWritten = 12
 
-// packageTrees are listed last.
+// packageTrees are listed last. Entrypoints write their configuration there.
 var packageTrees = strings.Fields("/bin /etc /lib /sbin /usr/bin /usr/include /usr/lib /usr/sbin /usr/share")
 
 // WrittenDirectories returns where a container has written outside its mounts, temporary and cache paths. A new
@@ -49,13 +49,17 @@ func WrittenDirectories(changes []container.FilesystemChange, mounts []string) [
 	}
 	var likelyData, ofPackages []string
 	for _, dir := range slices.Sorted(maps.Keys(written)) {
-		if slices.ContainsFunc(packageTrees, func(tree string) bool { return subpath.Within(dir, tree) }) {
-			ofPackages = append(ofPackages, dir)
-		} else {
+		if mayHaveData(dir) {
 			likelyData = append(likelyData, dir)
+		} else {
+			ofPackages = append(ofPackages, dir)
 		}
 	}
 	return append(likelyData, ofPackages...)[:min(len(written), maxWritten+1)]
+}
+
+func mayHaveData(dir string) bool {
+	return !slices.ContainsFunc(packageTrees, func(tree string) bool { return subpath.Within(dir, tree) })
 }
 
 func (d *decider) warnOfWrittenFiles(c api.ComposeContainer) {
@@ -70,9 +74,11 @@ func (d *decider) warnOfWrittenFiles(c api.ComposeContainer) {
 	case c.Details.WrittenError != "":
 		d.warn("files that container %s has written outside its mounts are not copied, and cannot be listed (%s). "+
 			"To see them, run 'docker diff %[1]s'", c.Name, c.Details.WrittenError)
-	case len(list) > 0:
+	case slices.ContainsFunc(c.Details.Written, mayHaveData):
 		d.warn("container %s has written outside its mounts, to %s. Those files stay in it. To give the stack a "+
 			"directory, stop the container, run 'docker cp -a %[1]s:DIRECTORY .', and mount the copy",
 			c.Name, strings.Join(list, ", "))
+	case len(list) > 0:
+		d.systemWrites = append(d.systemWrites, c.Name+" ("+strings.Join(list, ", ")+")")
 	}
 }
