@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/image/imagename"
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 )
 
@@ -131,6 +132,8 @@ func (was *recordedContainer) safePolicy(c api.ComposeContainer, startsNow bool)
 	policy, how := was.Policy, fmt.Sprintf("with another image (%s)", was.OtherImage)
 	if was.OtherImage == "" {
 		how = "on another node, perhaps with another image"
+	} else if imagename.Short(was.OtherImage) == imagename.Short(c.Image) {
+		how = "with another version of the image"
 	}
 	warning := fmt.Sprintf("Warning: the stack ran %s %s than container %s has (%s). If that has converted the data, "+
 		"give Compose the same version, with 'up -d --pull always --build'.", c.Service, how, c.Name, c.Image)
