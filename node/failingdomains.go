@@ -76,7 +76,7 @@ func (c control) CheckProxies(ctx context.Context) (all, takenPorts []api.Servic
 		return nil, nil
 	}
 	for _, p := range d.CheckProxies(ctx) {
-		w := api.ServiceWarning{Nodes: []string{p.Hostname}, Message: p.Text}
+		w := api.ServiceWarning{Nodes: []string{p.Hostname}, Message: p.Text, Note: p.Silent}
 		if all = append(all, w); p.PortTaken {
 			takenPorts = append(takenPorts, w)
 		}

@@ -46,7 +46,7 @@ type Manager interface {
 	Images() *imagestore.Store
 	// Usage calls read with the metrics history, unless this manager no longer leads.
 	Usage(read func(*usage.History)) bool
-	// CheckProxies returns the problems of the nodes' reverse proxies.
+	// CheckProxies returns the problems of the nodes' reverse proxies. That a node is silent is a Note.
 	CheckProxies(ctx context.Context) (all, takenPorts []api.ServiceWarning)
 }
 
@@ -182,5 +182,5 @@ func proxyWarnings(ctx context.Context, c Manager, svc *cluster.Service) (warnin
 	if cluster.HasDomain(svc.Spec.Labels) {
 		warnings, _ = c.CheckProxies(ctx)
 	}
-	return warnings
+	return slices.DeleteFunc(warnings, func(w api.ServiceWarning) bool { return w.Note }) // see warningsTimeout
 }

@@ -1,10 +1,12 @@
 package warnings
 
 import (
+	"context"
 	"testing"
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
@@ -23,5 +25,24 @@ func TestPortIsClosedOnlyIfItIsEverywhere(t *testing.T) {
 		if got := closedPorts(port, c.running, c.reports); len(got) != c.closed {
 			t.Errorf("%s: %v", name, got)
 		}
+	}
+}
+
+type checkedProxies struct {
+	Manager
+	problems []api.ServiceWarning
+}
+
+func (c checkedProxies) CheckProxies(context.Context) (all, takenPorts []api.ServiceWarning) {
+	return c.problems, nil
+}
+
+// A proxy that is slow to answer, as right after an upgrade, still serves.
+func TestSilentProxyCausesNoWarning(t *testing.T) {
+	svc := &cluster.Service{}
+	svc.Spec.Labels = map[string]string{cluster.LabelDomain: "shop.test"}
+	c := checkedProxies{problems: []api.ServiceWarning{{Message: "silent", Note: true}, {Message: "port taken"}}}
+	if got := proxyWarnings(t.Context(), c, svc); len(got) != 1 || got[0].Message != "port taken" {
+		t.Errorf("got %+v", got)
 	}
 }
