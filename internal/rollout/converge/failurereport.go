@@ -105,7 +105,7 @@ func (m *serviceMonitor) explain(ctx context.Context, w Waiter, id string, err e
 	if output != nil {
 		lines = append(lines, "Its output:", joinLines(output...))
 		lines = append(lines, "To see all output, run 'miniswarm service logs "+name+"'.")
-	} else {
+	} else if isUntouched := statuscode.BlockingMember(headline) != ""; !isUntouched {
 		lines = append(lines, "To see all tasks, run 'miniswarm service ps --no-trunc "+name+"'.")
 	}
 	if t.Status.Err != "" {

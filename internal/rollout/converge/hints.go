@@ -55,7 +55,7 @@ func (w Waiter) nextStep(svc swarm.Service, t swarm.Task, err error) string {
 	name, failsRequests := svc.Spec.Name, errorrate.Failed(&cluster.Service{Service: svc})
 	isPaused := svc.JobStatus == nil && svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused
 	switch {
-	case isPaused && !w.FailFast && statuscode.ReadyTimeout.In(t.Status.Err):
+	case isPaused && !w.OfRelease && !w.FailFast && statuscode.ReadyTimeout.In(t.Status.Err):
 		return w.readyTimeoutHint(svc, t) +
 			"\nIf the cause was outside the service, 'miniswarm service update --force " + name + "' tries again."
 	case errors.Is(err, outcome.ErrNotReady) && isRunning(t) && !w.FailFast:

@@ -75,3 +75,19 @@ func TestServicesShareTheirHints(t *testing.T) {
 		}
 	})
 }
+
+func TestReleaseOmitsHintsThatLeadAway(t *testing.T) {
+	for hint, message := range map[string]string{
+		"service ps":     statuscode.MemberFailed.Text("db1"),
+		"update --force": statuscode.ReadyTimeout.Text("5m", "closed"),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, _, _ := startRollout(t, map[string]timeline{"a": withError(paused, 0, message)})
+			r.w.OfRelease = true
+			r.Add(written("a"))
+			if got := fmt.Sprint(r.Wait(t.Context())); !strings.Contains(got, message) || strings.Contains(got, hint) {
+				t.Errorf("want no %q:\n%s", hint, got)
+			}
+		})
+	}
+}
