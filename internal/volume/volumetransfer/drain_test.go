@@ -98,18 +98,22 @@ func TestDrainsThatStartTogetherSeeEachOther(t *testing.T) {
 	}
 }
 
-func TestOnlyADrainWithOneMoveHasNotesAboutVolumes(t *testing.T) {
+func TestMovesHaveOneNoteAboutOutdatedVolumes(t *testing.T) {
 	inWorld(t, []string{"data", "wal"}, func(w *world) {
 		w.do(func() { w.machines["c"].free = 0 })
 		w.editNode("a", func(n *cluster.Node) {
 			n.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
 		})
 		one, err := w.leader().MoveAll(w.t.Context(), "a", false)
-		if w.succeed(one, err); len(one.Notes) != 1 || !strings.Contains(one.Notes[0], "wal") {
+		if w.succeed(one, err); len(one.Notes) != 0 {
 			t.Errorf("one move: %+v", one)
 		}
 		w.do(func() { w.machines["b"].volumes["logs"], w.written["logs"] = 1, 1 })
 		time.Sleep(drainLease)
+		back, err := w.move(request{Node: "a", DryRun: true})
+		if notes := strings.Join(back.Notes, "\n"); err != nil || strings.Count(notes, "-before-move-") != 1 {
+			t.Errorf("the way back: %+v, %v", back, err)
+		}
 		w.create("web", []string{"logs"}, func(*cluster.Service) {})
 		w.expectOn("web", "b")
 		two, err := w.leader().MoveAll(w.t.Context(), "b", false)

@@ -241,8 +241,8 @@ func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string,
 		case isHostData:
 			p.notePath(path, to, kind)
 		case replaces && p.setsAside(to):
-			p.notef("If the outdated data of %s on %s may have writes of its own, it is kept as volume %s, "+
-				"which 'miniswarm doctor' then lists.", name, p.name(to), replicadata.NameBeforeMove(name, "ID"))
+			p.notef("If outdated data on %s may have writes of its own, it is kept as volume %s, "+
+				"which 'miniswarm doctor' then lists.", p.name(to), replicadata.NameBeforeMove("NAME", "ID"))
 		case replaces:
 			p.notef("The move replaces the outdated data of %s on %s.", name, p.name(to))
 		}

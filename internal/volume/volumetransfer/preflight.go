@@ -387,7 +387,7 @@ func (p *preflight) begin(c volumeSet, kind cluster.TransferKind, to string, fre
 	}
 	plan.Replicas = activeNames(c.users)
 	i := slices.IndexFunc(c.users, func(u user) bool { return len(u.volumes) > 1 })
-	if areTied := i >= 0 && len(c.volumes) > 1; areTied && !p.brief {
+	if areTied := i >= 0 && len(c.volumes) > 1; areTied && p.dry {
 		who := c.users[i].service.Spec.Name
 		if len(c.users[i].ofGroup) > 0 {
 			who = "the placement group of " + who
