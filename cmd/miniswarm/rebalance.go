@@ -60,14 +60,20 @@ func runRebalance(e *cmdenv.Env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, s := range plan.Skipped {
-		fmt.Fprintf(e.Stdout, "Service %s is not rebalanced: %s.\n", s.Service, s.Reason)
+	explainsSkips := c.Bool("dry-run") || c.NArg() > 0 // most services with data are skipped every time
+	if explainsSkips {
+		for _, s := range plan.Skipped {
+			fmt.Fprintf(e.Stdout, "Service %s is not rebalanced: %s.\n", s.Service, s.Reason)
+		}
 	}
 	if len(plan.Moves) == 0 {
-		if len(plan.Skipped) > 0 { // those services may well be uneven
-			fmt.Fprintln(e.Stdout, "Nothing was moved.")
-		} else {
+		switch {
+		case len(plan.Skipped) == 0: // skipped services may well be uneven
 			fmt.Fprintln(e.Stdout, "Nothing to move: no move would spread the replicas more evenly.")
+		case explainsSkips:
+			fmt.Fprintln(e.Stdout, "Nothing was moved.")
+		default:
+			fmt.Fprintf(e.Stdout, "Nothing was moved; --dry-run lists %s.\n", plural.Count(len(plan.Skipped), "skipped service"))
 		}
 		return nil
 	}

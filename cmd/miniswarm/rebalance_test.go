@@ -73,8 +73,12 @@ func TestAMoveKnowsItsTask(t *testing.T) {
 
 func TestRebalanceOnlySkips(t *testing.T) {
 	host := serveRebalance(t, `{"Skipped": [{"Service": "db", "Reason": "it is a job"}]}`, func() {})
-	code, out, errs := callAt(t, host, "rebalance")
-	if code != 0 || out != "Service db is not rebalanced: it is a job.\nNothing was moved.\n" {
-		t.Errorf("code %d, %q, %q", code, out, errs)
+	const explained = "Service db is not rebalanced: it is a job.\nNothing was moved.\n"
+	for args, want := range map[string]string{
+		"": "Nothing was moved; --dry-run lists 1 skipped service.\n", "--dry-run": explained, "db": explained,
+	} {
+		if code, out, errs := callAt(t, host, strings.Fields("rebalance "+args)...); code != 0 || out != want {
+			t.Errorf("%q: code %d, %q, %q", args, code, out, errs)
+		}
 	}
 }
