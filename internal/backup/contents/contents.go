@@ -38,8 +38,6 @@ type Plan struct {
 	// LeftOut is not meant to be in the backup. Missing is, but cannot be found. Unsaved is as in [archive.End].
 	LeftOut, Missing, Unsaved []archive.Omission
 	Warnings                  []string
-	// Notes name the detected replicated stores.
-	Notes []string
 	// Devices has the names that a service declares as a directory, disk or export. Only a node can tell whether that is
 	// so: its engine keeps a plain volume that had the name before.
 	Devices map[string]bool
@@ -199,7 +197,6 @@ func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, stores mem
 	owner := s.ID
 	if stores.Has(s.ID) {
 		owner = stores[s.ID][0]
-		p.noteDetectedStore(snap, s, stores[s.ID])
 	}
 	c := s.Spec.TaskTemplate.ContainerSpec
 	if _, kept := cluster.KeptImage(c.Image); !kept {
@@ -265,19 +262,6 @@ func lacking(s *cluster.Service, target, why string) archive.Omission {
 	return archive.Omission{
 		What: fmt.Sprintf("%s in service %s", target, s.Spec.Name), Why: why + "; " + HowToExclude(target),
 	}
-}
-
-// noteDetectedStore names a store once, at its first member.
-func (p *Plan) noteDetectedStore(snap *cluster.Snapshot, s *cluster.Service, store []string) {
-	note := members.DetectionNote(s)
-	if note == "" || s.ID != store[0] {
-		return
-	}
-	var names []string
-	for _, id := range store {
-		names = append(names, snap.Service(id).Spec.Name)
-	}
-	p.Notes = append(p.Notes, fmt.Sprintf("Backing up %s together%s.", strings.Join(names, ", "), note))
 }
 
 func (p *Plan) leaveOut(what, why string) {

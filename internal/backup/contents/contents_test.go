@@ -123,9 +123,6 @@ func TestReplicasAndStoreMembersFormOneGroup(t *testing.T) {
 		}
 		got = append(got, volumes)
 	}
-	if notes := Of(state.Snapshot(), Facts{}).Notes; len(notes) != 1 {
-		t.Errorf("the notes are %q, want one about etcd", notes)
-	}
 	want := [][]string{
 		{"etcd1@a", "etcd2@b", "etcd3@c"}, {"ams@d", "fra@e"}, {"minio@a", "minio@b"}, {"orders@c"}, {"users@a"},
 	}

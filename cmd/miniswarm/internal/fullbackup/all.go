@@ -90,9 +90,6 @@ func (r *run) write(ctx context.Context, dest io.Writer) error {
 		r.unreachable[n.ID] = n.Status.State == swarm.NodeStateDown
 	}
 	plan := contents.Of(snap, r.findFacts(ctx, snap), r.Excluded...)
-	for _, text := range plan.Notes {
-		fmt.Fprintln(r.Stderr, screen.Plain(text))
-	}
 	for _, text := range plan.Warnings {
 		r.warn(text)
 	}
