@@ -91,13 +91,13 @@ volumes: {files: {}}`, image, c.witness, version))
 		expectNone(t, out, "no action", "Keeping", "Checked only")
 		return out
 	}
-	const data, unknown = "/data: anonymous volume, stays on vm1, in backups", ": a dry run cannot see"
+	const data = "/data: anonymous volume, stays on vm1, in backups"
 	const group = "web, worker: kept on one node (shared volume s_files)"
-	expectParts(t, deploy(1, "--dry-run"), "db, setup, web, worker"+unknown, group)
+	expectParts(t, deploy(1, "--dry-run"), "db       vm1    unknown     none declared", group)
 	expectParts(t, deploy(1), data, group, "db: will wait for a failed node", "setup: exited with code 0",
 		"setup    vm1    exit code", "web      vm1    open port only")
 	expectNone(t, deploy(1), "SERVICE", "deploy.labels")
-	expectParts(t, deploy(2, "--dry-run"), data, "\nweb"+unknown)
+	expectParts(t, deploy(2, "--dry-run"), data, "web      vm1    unknown")
 	out := withoutVariation(deploy(2))
 	if strings.Count(out, "\n") != 4 || !strings.Contains(out, "3 services are unchanged") {
 		t.Errorf("the release of one service prints:\n%s", out)

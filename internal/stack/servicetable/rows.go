@@ -34,7 +34,6 @@ const (
 	groupNote = "kept on one node (%s). To let one start elsewhere, without its data, add to its" + optOut
 	copyNote  = "can write to a copy of your files. Add :ro to each such mount that is only read."
 	initNote  = "exited with code 0, and will not be restarted. For a long-running service, set 'restart: always'."
-	imageNote = "a dry run cannot see an image's own VOLUMEs, HEALTHCHECK and ports. Nodes may differ."
 )
 
 // Of returns the rows of a stack's services, by name. responding has published ports that have just passed a probe.
@@ -113,9 +112,6 @@ func (s service) row() api.ServiceRow {
 	}
 	if s.isSimulated && len(row.Data) == 0 {
 		row.Data = []string{"none declared"}
-	}
-	if s.isSimulated {
-		row.Notes = append(row.Notes, imageNote)
 	}
 	return row
 }

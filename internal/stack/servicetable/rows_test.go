@@ -117,7 +117,7 @@ func TestADryRunClaimsOnlyTheChecksThatTheFilesShow(t *testing.T) {
 			s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
 		},
 	} {
-		if row := preview(t, edit); row.Nodes+": "+row.CheckedBy != want || !slices.Contains(row.Notes, imageNote) {
+		if row := preview(t, edit); row.Nodes+": "+row.CheckedBy != want || len(row.Notes) > 0 {
 			t.Errorf("got %+v, want %q", row, want)
 		}
 	}
