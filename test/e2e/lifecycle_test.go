@@ -361,6 +361,19 @@ func (w *lifecycle) must(t *testing.T, args ...string) string {
 	return out
 }
 
+// ownWarning matches any warning of miniswarm. After a bar, a long wait quotes the application's log.
+var ownWarning = regexp.MustCompile(`(?im)^[^|\n]*warning`)
+
+// mustNotWarn is must for a routine command, which leaves the owner nothing to do.
+func (w *lifecycle) mustNotWarn(t *testing.T, args ...string) string {
+	t.Helper()
+	out := w.must(t, args...)
+	if ownWarning.MatchString(out) {
+		t.Errorf("miniswarm %s has printed a warning", strings.Join(args, " "))
+	}
+	return out
+}
+
 // change edits the owner's copy.
 func (w *lifecycle) change(t *testing.T, e edit) (undo func() error) {
 	t.Helper()

@@ -116,7 +116,7 @@ func (w *lifecycle) sameAgain(t *testing.T) {
 func (w *lifecycle) goodRelease(t *testing.T) {
 	before := w.containers(t)
 	w.change(t, w.app.good)
-	w.expectOutput(t, "good release", statelessRows.ReplaceAllString(w.must(t, "stack", "deploy"), ""))
+	w.expectOutput(t, "good release", statelessRows.ReplaceAllString(w.mustNotWarn(t, "stack", "deploy"), ""))
 	w.expectServing(t)
 	if slices.Equal(before, w.containers(t)) {
 		t.Error("the release has replaced no container")
@@ -182,7 +182,7 @@ func (w *lifecycle) scale(t *testing.T) {
 	service := w.name + "_" + w.app.scales
 	before := len(w.replicas(t, service))
 	for _, n := range []int{before + 2, before} {
-		w.must(t, "service", "scale", fmt.Sprintf("%s=%d", service, n))
+		w.mustNotWarn(t, "service", "scale", fmt.Sprintf("%s=%d", service, n))
 		if all := w.waitRunning(t, service, n); w.app.sharesVolume && len(replicasPerHost(all)) > 1 {
 			t.Fatalf("replicas have started without the volume: %v", all)
 		}
@@ -197,13 +197,14 @@ func (w *lifecycle) drain(t *testing.T) {
 	if w.dataHost(t) == host {
 		t.Errorf("the data is still on %s", host)
 	}
-	out := w.must(t, "node", "update", "--availability", "active", host)
-	expectParts(t, out, "run 'miniswarm volume move ")
-	if w.app.replicated { // two members share a node
-		for _, advice := range strings.Split(out, "run 'miniswarm ")[1:] {
-			command, _, _ := strings.Cut(advice, "'")
-			w.must(t, strings.Fields(command)...)
-		}
+	out := w.mustNotWarn(t, "node", "update", "--availability", "active", host)
+	moves := strings.Split(out, "run 'miniswarm ")[1:]
+	if sharesNode := w.app.replicated; sharesNode != (len(moves) > 0) {
+		t.Errorf("only the members of a store need advice, but there are %d moves", len(moves))
+	}
+	for _, advice := range moves {
+		command, _, _ := strings.Cut(advice, "'")
+		w.must(t, strings.Fields(command)...)
 	}
 	w.must(t, "rebalance")
 }
