@@ -25,11 +25,8 @@ func (p *planner) noteStores() {
 		}
 	}
 	known := storeNotes(before)
-	notes := slices.DeleteFunc(storeNotes(p.specs.Services), func(n string) bool { return slices.Contains(known, n) })
-	if len(notes) > 0 {
-		p.plan.table.below = append(notes,
-			"To change a service's store, set "+cluster.LabelStore+" to a name or to off in its deploy.labels.")
-	}
+	isKnown := func(note string) bool { return slices.Contains(known, note) }
+	p.plan.table.below = slices.DeleteFunc(storeNotes(p.specs.Services), isKnown)
 }
 
 // storeNotes describes the stores that the user may not expect: detected ones, and those of a mistyped name.
@@ -44,8 +41,8 @@ func storeNotes(specs []swarm.ServiceSpec) (notes []string) {
 		switch store, name := stores[s.ID], members.Declared(&s.Spec); {
 		case len(store) == 0 || store[0] != s.ID:
 		case name == "":
-			notes = append(notes, fmt.Sprintf("Detected a replicated store, whose members stop one at a time: %s.",
-				strings.Join(store, ", ")))
+			notes = append(notes, fmt.Sprintf("Detected a replicated store, whose members stop one at a time: %s. "+
+				"The label %s overrides this.", strings.Join(store, ", "), cluster.LabelStore))
 		case len(store) == 1:
 			notes = append(notes, fmt.Sprintf("%s is the only member of the store %q. Any peers need the same name.",
 				s.ID, name))
