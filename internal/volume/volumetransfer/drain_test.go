@@ -122,3 +122,16 @@ func TestMovesHaveOneNoteAboutOutdatedVolumes(t *testing.T) {
 		}
 	})
 }
+
+func TestMoveBackHasNoNotes(t *testing.T) {
+	inWorld(t, []string{"data", "wal"}, func(w *world) {
+		w.editNode("a", func(n *cluster.Node) {
+			n.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
+		})
+		w.succeed(w.move(request{Node: "b"}))
+		back, err := w.move(request{Node: "a"})
+		if w.succeed(back, err); len(back.Notes) > 0 {
+			t.Errorf("got %q", back.Notes)
+		}
+	})
+}

@@ -240,6 +240,7 @@ func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string,
 				"'miniswarm doctor' then lists it.", p.name(to))
 		case isHostData:
 			p.notePath(path, to, kind)
+		case replaces && p.setsAside(to) && !p.dry: // nothing is lost, and doctor lists what is kept
 		case replaces && p.setsAside(to):
 			p.notef("If outdated data on %s may have writes of its own, it is kept as volume %s, "+
 				"which 'miniswarm doctor' then lists.", p.name(to), replicadata.NameBeforeMove("NAME", "ID"))
