@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -26,10 +27,21 @@ func TestAFullDiskExpiresOnlyWhatSeveralReplicasLeft(t *testing.T) {
 		const fill = "fallocate -l $(($(df -m --output=avail . | tail -1) - %d))M ../filler-%[1]d"
 		c.runScript(t, "vm1", volumes+fmt.Sprintf(fill, mib))
 	}
+	// The node resumes its counts from these files. The highest slot has been unused the longest.
+	passAnHour := func() {
+		inject(t, c.StopDaemon, "vm1")
+		c.runScript(t, "vm1", volumes+fmt.Sprintf(`for file in app_db.*/miniswarm-unused; do
+  slot=$(echo $file | cut -c8)
+  sed -i -E 's/"OnFullDisk":[0-9]+,//; s/"For":[0-9]+/"For":'$((slot * %d))',"OnFullDisk":%[1]d/' $file
+done`, replicadata.ShortageGrace))
+		inject(t, c.StartDaemon, "vm1")
+	}
 	leaveFree(480) // one volume is enough to get above 512 MiB
+	passAnHour()
 	c.untilPrinted(t, "doctor", `had passed: app_db\.3_`)
 	expectParts(t, c.runScript(t, "vm1", "docker volume ls -q"), "app_db.1_", "app_db.2_")
 	leaveFree(200)
+	passAnHour()
 	c.untilPrinted(t, "doctor", `had passed: .*app_db\.2_`)
 	c.untilPrinted(t, "volume ls", `STATUS\napp_db\.1_.*left behind by its replica\n<nil>`)
 }

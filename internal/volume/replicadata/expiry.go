@@ -14,14 +14,21 @@ import (
 // Retention is how long a marked volume is kept without use.
 const Retention = 7 * 24 * time.Hour
 
+// ShortageGrace is how long it is kept on a nearly full disk. A build or a backup file may need the space only briefly.
+const ShortageGrace = time.Hour
+
 // Expiring is what one node knows about its marked volumes that nothing uses.
 type Expiring struct {
 	Volumes []Unused `json:",omitempty"`
-	// Free is the free space of their disk, which is nearly full below Reserve. Both are 0 if they are unknown.
+	// Free is the free space of their disk, which is nearly full below Reserve. It includes the space of the node's
+	// temporary copies. Both are 0 if they are unknown.
 	Free, Reserve int64
 	// Needed is the free space for which the copy of a release waits, by volume.
 	Needed map[string]int64 `json:",omitempty"`
 }
+
+// IsNearlyFull reports whether the disk is below its reserve.
+func (e Expiring) IsNearlyFull() bool { return e.Free < e.Reserve }
 
 // Unused is a volume that will expire.
 type Unused struct {
@@ -29,6 +36,8 @@ type Unused struct {
 	// For is counted while the node runs, and not by dates, so that a wrong clock cannot shorten it.
 	For  time.Duration
 	Size int64
+	// OnFullDisk is the last part of For in which the disk was always nearly full. A node of 0.9 does not count it.
+	OnFullDisk time.Duration `json:",omitempty"`
 }
 
 // versionOf returns the volume of which this is a replaced version, or "".
@@ -52,7 +61,7 @@ func (e Expiring) Expired() (expired []Unused) {
 	}
 	for _, v := range oldestFirst {
 		// If other files have filled the disk, deleting a little data would only add to the harm.
-		relievesDisk := e.Free < e.Reserve && left >= max(e.Free/10, 1<<20)
+		relievesDisk := e.IsNearlyFull() && v.OnFullDisk >= ShortageGrace && left >= max(e.Free/10, 1<<20)
 		lacking := e.Needed[v.versionOf()] - e.Free
 		blocksOwnRelease := lacking > 0 && inVersions[v.versionOf()] >= lacking
 		if v.For >= Retention || relievesDisk || blocksOwnRelease {

@@ -2,6 +2,7 @@ package replicastore
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -35,6 +36,17 @@ func KeepForever(home string) error {
 		return nil
 	}
 	return errors.Join(os.RemoveAll(filepath.Join(home, ExpiresFile)), safefile.SyncDir(home))
+}
+
+// TemporaryCopies returns the second directories that updates keep for a while in the engine's directory of volumes.
+func TemporaryCopies(root string) (dirs []string) {
+	for _, pattern := range []string{originalDir, temporaryPrefix + "*"} {
+		found, _ := fs.Glob(os.DirFS(root), "*/"+pattern) // the pattern is valid
+		for _, dir := range found {
+			dirs = append(dirs, filepath.Join(root, dir))
+		}
+	}
+	return dirs
 }
 
 // keepSingleReplicas removes the mark from the volumes of replicas that have become their service's only one.

@@ -29,6 +29,8 @@ const (
 	unusedFile = "miniswarm-unused"
 	// A restart of the daemon loses up to idleSaveInterval of a count.
 	idleSaveInterval = time.Hour
+	// maxReadingSpan limits how long one reading of the disk counts. The leader may not have asked for hours.
+	maxReadingSpan = 5 * time.Minute
 )
 
 // idleTime is the count of one volume, which had these Files when it began.
@@ -57,6 +59,7 @@ func (c *conversation) listExpiring() (e replicadata.Expiring, err error) {
 	if err != nil {
 		return e, err
 	}
+	e = c.measureDisk()
 	used := append(mountedVolumes(containers), c.req.Volumes...)
 	for _, mark := range marks {
 		name := filepath.Dir(mark)
@@ -66,7 +69,7 @@ func (c *conversation) listExpiring() (e replicadata.Expiring, err error) {
 		case slices.Contains(used, name), replicastore.IsHidden(volumetypes.Volume{Name: name, Mountpoint: home + "/_data"}):
 			err = c.idle.reset(home)
 		default:
-			e.Volumes = append(e.Volumes, c.count(home))
+			e.Volumes = append(e.Volumes, c.count(home, e.IsNearlyFull()))
 		}
 		if err := cmp.Or(err, c.ctx.Err()); err != nil {
 			return e, err
@@ -74,11 +77,45 @@ func (c *conversation) listExpiring() (e replicadata.Expiring, err error) {
 	}
 	slices.SortStableFunc(e.Volumes, func(a, b replicadata.Unused) int { return cmp.Compare(b.For, a.For) })
 	e.Volumes = e.Volumes[:min(len(e.Volumes), cluster.MaxNodeVolumes)] // the size of a response is limited
-	if space, err := c.Space(c.disk.volumes); err == nil && space.Total > 0 {
-		e.Free, e.Reserve = int64(space.Free), int64(usage.DiskReserve(float64(space.Total)))
-		e.Needed = c.SpaceNeeded()
-	}
 	return e, nil
+}
+
+// measureDisk returns the facts about the disk, without volumes. Our temporary copies count as free space, because they
+// give it back by themselves.
+func (c *conversation) measureDisk() (e replicadata.Expiring) {
+	before, err := c.Space(c.disk.volumes)
+	if err != nil || before.Total == 0 {
+		return e
+	}
+	e.Free, e.Reserve, e.Needed = int64(before.Free), int64(usage.DiskReserve(float64(before.Total))), c.SpaceNeeded()
+	if !e.IsNearlyFull() && len(e.Needed) == 0 {
+		return e
+	}
+	var inCopies int64
+	for _, dir := range c.disk.temporaryCopies() {
+		if device(dir) == device(c.disk.volumes) {
+			size, _ := treecopy.Measure(c.ctx, dir) // it may be deleted meanwhile
+			inCopies += size.Disk
+		}
+	}
+	after, _ := c.Space(c.disk.volumes) // this has what was deleted before it was measured
+	e.Free = max(e.Free, int64(after.Free)) + inCopies
+	return e
+}
+
+// temporaryCopies returns the directories of exports, backups, transfers and start-first updates. Some may not exist.
+func (d disk) temporaryCopies() []string {
+	dirs := replicastore.TemporaryCopies(d.volumes)
+	names, _ := d.names()
+	for _, name := range names {
+		p := d.place(name)
+		dirs = append(dirs, p.dir(incoming), p.path(journalDir))
+		exports, _ := fs.Glob(os.DirFS(string(p)), exportPrefix+"*") // the pattern is valid
+		for _, export := range exports {
+			dirs = append(dirs, p.path(export))
+		}
+	}
+	return dirs
 }
 
 // mountedVolumes leaves out the exited containers of tasks, which are only kept for their logs.
@@ -96,7 +133,7 @@ func mountedVolumes(containers []container.Summary) (names []string) {
 }
 
 // count adds the time since the last call, by the monotonic clock.
-func (c *conversation) count(home string) replicadata.Unused {
+func (c *conversation) count(home string, isDiskNearlyFull bool) replicadata.Unused {
 	t := c.idle.byHome[home]
 	if t == nil {
 		t = &idleTime{counted: time.Now()}
@@ -108,7 +145,13 @@ func (c *conversation) count(home string) replicadata.Unused {
 		t.Unused = replicadata.Unused{Name: filepath.Base(home), Size: size.Disk}
 		t.Files = treecopy.FingerprintOf(c.ctx, dir)
 	}
-	t.For, t.counted = t.For+time.Since(t.counted), time.Now()
+	elapsed := time.Since(t.counted)
+	t.For, t.counted = t.For+elapsed, time.Now()
+	if isDiskNearlyFull {
+		t.OnFullDisk += min(elapsed, maxReadingSpan)
+	} else {
+		t.OnFullDisk = 0
+	}
 	if time.Since(t.saved) >= idleSaveInterval && place(home).write(unusedFile, t) == nil {
 		t.saved = time.Now()
 	}

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/base/diskspace"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
@@ -36,6 +37,8 @@ type testNode struct {
 	addr     string
 	stop     func()
 	place    place
+	host     *Host
+	space    func(dir string) (diskspace.Space, error)
 }
 
 var (
@@ -59,7 +62,7 @@ func newWorld(t *testing.T) *world {
 }
 
 func newTestNode(t *testing.T) *testNode {
-	n := &testNode{fakeEngine: newFakeEngine(t), t: t, stateDir: t.TempDir(), stop: func() {}}
+	n := &testNode{fakeEngine: newFakeEngine(t), t: t, stateDir: t.TempDir(), stop: func() {}, space: diskspace.Of}
 	n.place = place(filepath.Join(n.root, homeName, "db"))
 	n.restart()
 	t.Cleanup(func() { n.stop() })
@@ -76,6 +79,7 @@ func openEngine(t *testing.T, address string) docker.CopyEngine {
 func (n *testNode) restart() {
 	n.stop()
 	h := New(openEngine(n.t, n.address), n.stateDir, slog.New(slog.DiscardHandler))
+	n.host, h.Space = h, n.space
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = h.Run(ctx) })

@@ -198,16 +198,20 @@ func (c *dataCluster) noteEarlierCopies(volume string, home *dataNode) {
 }
 
 // pass lets a long time go by, in which only the expiry runs. The stores pause, because they poll unwritten volumes.
-func (c *dataCluster) pass(d time.Duration) {
-	c.logf("  %s pass", d)
+func (c *dataCluster) pass(d time.Duration) { c.passInRounds(1, d) }
+
+func (c *dataCluster) passInRounds(rounds int, each time.Duration) {
+	c.logf("  %s pass", time.Duration(rounds)*each)
 	c.run(settleSteps)
 	c.stopCalls()
 	for _, n := range c.nodes {
 		n.stopStore()
 	}
 	c.expire()
-	c.sleep(d)
-	c.expire()
+	for range rounds {
+		c.sleep(each)
+		c.expire()
+	}
 	for _, n := range sortedValues(c.nodes) {
 		if n.host != nil {
 			n.startStore()

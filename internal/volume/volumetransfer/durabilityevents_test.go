@@ -304,6 +304,10 @@ func (c *dataCluster) fillDisk() {
 	c.logf("  on %s", n.id)
 	n.isFull.Store(true)
 	c.expire()
+	if c.oneIn(2) {
+		const rounds = 12
+		c.passInRounds(rounds, replicadata.ShortageGrace/rounds)
+	}
 }
 
 // pickVolume chooses a line of 'volume ls' whose node is up.

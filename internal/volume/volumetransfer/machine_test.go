@@ -203,7 +203,8 @@ func (w *world) Expiring(ctx context.Context, node string, _, _ []string) (e rep
 		m := w.machines[node]
 		e.Free, e.Reserve = m.free, 2*volumeSize
 		for name, at := range m.lastUse {
-			e.Volumes = append(e.Volumes, replicadata.Unused{Name: name, For: time.Since(at), Size: volumeSize})
+			unused := time.Since(at)
+			e.Volumes = append(e.Volumes, replicadata.Unused{Name: name, For: unused, Size: volumeSize, OnFullDisk: unused})
 		}
 		return nil
 	})
