@@ -85,7 +85,7 @@ func TestTakeOverAndGoBack(t *testing.T) {
 	out = p.shell("miniswarm stack rm --wait blog; compose start")
 	expectParts(t, out, "run 'docker compose -f compose.yml start' in /etc/blog on vm1")
 	expectNone(t, out, "starts without", "Warning")
-	p.expectDB("running always")
+	p.expectDB("running unless-stopped")
 	p.write("e")
 }
 

@@ -85,8 +85,8 @@ docker inspect -f '{{.Id}} {{with .NetworkSettings.Networks.blog_default}}{{.IPA
 	p.giveKey(t, "ci", "--deploy", "blog")
 	expectParts(t, p.shell("miniswarm --host ssh://ci stack rm --wait blog"), "as an administrator")
 	p.expectDB("exited no")
-	expectParts(t, p.shell("miniswarm stack rm --wait blog"), "at the next boot")
-	p.expectDB("exited always")
+	expectNone(t, p.shell("miniswarm stack rm --wait blog"), "at the next boot")
+	p.expectDB("exited unless-stopped")
 	p.shell("miniswarm stack deploy")
 	p.expectDB("exited no")
 
@@ -116,4 +116,37 @@ docker inspect -f '{{.Id}} {{with .NetworkSettings.Networks.blog_default}}{{.IPA
 		"blog-db-1 of Docker Compose is running on the same data")
 	p.shell("compose stop; miniswarm service rm --wait blog_db; " + create)
 	p.expectDB("exited no")
+}
+
+func TestARemovedStackStartsNothingAtBoot(t *testing.T) {
+	c := ownCluster(t, "retire", lab.Options{Nodes: 1, Cluster: true})
+	p := &composeProject{testCluster: c, t: t}
+	file := writeFile(t, "compose.yml", fmt.Sprintf(`x-all: &all {image: "%s:1", deploy: {update_config: {monitor: 1s}}}
+services:
+  always: {<<: *all, restart: always, ports: ["80:8000"]}
+  unless: {<<: *all, restart: unless-stopped}
+  clean: {<<: *all, restart: on-failure}
+  killed: {<<: *all, restart: "on-failure:3", stop_signal: SIGKILL}
+  blocked: {<<: *all, restart: always, ports: ["8080:8000"]}
+`, c.witness))
+	expectAfterBoot := func(want string) {
+		t.Helper()
+		for _, action := range []hostAction{c.StopDaemon, c.StopEngine, c.Fail, c.Start} {
+			inject(t, action, "vm1")
+		}
+		c.waitReconnected(t, "vm1") // the engine responds only after it has started its containers
+		if got := strings.Fields(p.shell("compose ps --services --status running | sort")); strings.Join(got, " ") != want {
+			t.Fatalf("after a boot, %q run; want %q", got, want)
+		}
+	}
+	p.shell("cp " + file + " .; compose up -d; compose stop blocked\n" +
+		"docker run -d --name other -p 8080:8000 " + c.witness + ":1; ! compose start blocked; docker rm -f other")
+	p.shell("miniswarm stack deploy --take-over")
+	out := p.shell("miniswarm stack rm --wait blog")
+	expectAfterBoot("")
+	expectParts(t, out, "docker update --restart on-failure:3 blog-killed-1", "--restart always blog-blocked-1")
+	expectNone(t, out, "blog-always-1", "blog-unless-1", "blog-clean-1")
+
+	p.shell("compose start; docker update --restart on-failure:3 blog-killed-1")
+	expectAfterBoot("always killed unless")
 }

@@ -57,12 +57,13 @@ func (h Host) restore(ctx context.Context, r record, p *api.RestoredProject, req
 	if err := cmp.Or(takeover.CheckRestore(p.ComposeProject, req.ReturnRequest), h.checkEnded(ctx, r.Stack)); err != nil {
 		return errors.Join(err, h.Records.save(r))
 	}
+	states := make(map[string]container.State)
 	for _, c := range p.Containers {
 		have, err := h.Engine.Inspect(ctx, c.ID)
 		if err != nil {
 			return fmt.Errorf("inspect container %s: %w", c.Name, err)
 		}
-		r.Containers[c.ID].StartedAt = have.State.StartedAt
+		r.Containers[c.ID].StartedAt, states[c.ID] = have.State.StartedAt, *have.State
 	}
 	r.RestoreBegun = true
 	if err := h.Records.save(r); err != nil {
@@ -76,11 +77,18 @@ func (h Host) restore(ctx context.Context, r record, p *api.RestoredProject, req
 		}
 	}
 	for i, c := range p.Containers {
-		policy, warnings := r.Containers[c.ID].safePolicy(c, slices.Contains(req.Start, c.ID))
+		was := r.Containers[c.ID]
+		policy := was.Policy
+		if !c.Running && !slices.Contains(req.Start, c.ID) {
+			policy = takeover.DormantPolicy(was.Policy, states[c.ID])
+		}
 		if err := h.Engine.SetRestartPolicy(ctx, c.ID, policy); err != nil {
 			return fmt.Errorf("restore the restart policy of container %s: %w", c.Name, err)
 		}
-		p.Containers[i].StartsAtBoot, p.Warnings = policy.IsAlways(), append(p.Warnings, warnings...)
+		p.Containers[i].StartsAtBoot, p.Warnings = policy.IsAlways(), append(p.Warnings, was.imageWarnings(c)...)
+		if policy.IsNone() && !was.Policy.IsNone() {
+			p.Warnings = append(p.Warnings, takeover.HowToRestorePolicy(c, was.Policy))
+		}
 	}
 	r.RestoreEnded = true
 	if err := h.Records.save(r); err != nil {
@@ -123,13 +131,13 @@ func (h Host) restoreNetwork(ctx context.Context, r record, p api.ComposeProject
 	return nil
 }
 
-// safePolicy returns the restart policy to restore. An old image must not start by itself on a newer one's data.
-func (was *recordedContainer) safePolicy(c api.ComposeContainer, startsNow bool) (container.RestartPolicy, []string) {
+// imageWarnings warns if the container's image may be too old for its data.
+func (was *recordedContainer) imageWarnings(c api.ComposeContainer) []string {
 	mayBeConverted := was.OtherImage != "" || was.HasMoved
 	if !mayBeConverted || !takeover.WritesData(c) {
-		return was.Policy, nil
+		return nil
 	}
-	policy, how := was.Policy, fmt.Sprintf("with another image (%s)", was.OtherImage)
+	how := fmt.Sprintf("with another image (%s)", was.OtherImage)
 	if was.OtherImage == "" {
 		how = "on another node, perhaps with another image"
 	} else if imagename.Short(was.OtherImage) == imagename.Short(c.Image) {
@@ -137,18 +145,7 @@ func (was *recordedContainer) safePolicy(c api.ComposeContainer, startsNow bool)
 	}
 	warning := fmt.Sprintf("Warning: the stack ran %s %s than container %s has (%s). If that has converted the data, "+
 		"give Compose the same version, with 'up -d --pull always --build'.", c.Service, how, c.Name, c.Image)
-	switch {
-	case startsNow:
-	case policy.IsAlways():
-		policy = container.RestartPolicy{Name: container.RestartPolicyUnlessStopped}
-	case policy.IsOnFailure(): // the stop may have left a nonzero exit code
-		policy = container.RestartPolicy{Name: container.RestartPolicyDisabled}
-	}
-	if policy != was.Policy {
-		warning += fmt.Sprintf(" So that it does not start by itself, its restart policy is %q; to change that, run "+
-			"'docker update --restart %s %s'.", policy.Name, was.Policy.Name, c.Name)
-	}
-	return policy, []string{warning}
+	return []string{warning}
 }
 
 // start continues after an error, so that as much of the project runs as possible.

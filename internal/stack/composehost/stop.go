@@ -30,11 +30,6 @@ func (h Host) stop(ctx context.Context, req api.TakeOverRequest) error {
 			return fmt.Errorf("pass on the anonymous volume at %s to %s: %w", l.Target, l.Service, err)
 		}
 	}
-	for _, id := range slices.Concat(req.Stop...) {
-		if err := h.Engine.DisableRestart(ctx, id); err != nil {
-			return fmt.Errorf("turn off the restart policy of container %.12s: %w", id, err)
-		}
-	}
 	for _, group := range req.Stop {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -42,13 +37,22 @@ func (h Host) stop(ctx context.Context, req api.TakeOverRequest) error {
 		var g errgroup.Group
 		for _, id := range group {
 			// The engine finishes a canceled stop, which the way back must not overtake.
-			g.Go(func() error { return h.Engine.Stop(context.WithoutCancel(ctx), id, nil) })
+			g.Go(func() error { return h.stopForGood(context.WithoutCancel(ctx), id) })
 		}
 		if err := g.Wait(); err != nil {
 			return fmt.Errorf("stop containers: %w", err)
 		}
 	}
 	return h.removeNetworks(ctx, takeover.ReplacedNetworks(found[0], req.KeptNetworks))
+}
+
+// stopForGood keeps the restart policy until the last moment. If a crashing container exited before the stop, the
+// engine would not note that it was stopped, which [takeover.DormantPolicy] relies on.
+func (h Host) stopForGood(ctx context.Context, id string) error {
+	if err := h.Engine.DisableRestart(ctx, id); err != nil {
+		return fmt.Errorf("turn off the restart policy of container %.12s: %w", id, err)
+	}
+	return h.Engine.Stop(ctx, id, nil)
 }
 
 func (h Host) removeNetworks(ctx context.Context, networks []api.ComposeNetwork) error {

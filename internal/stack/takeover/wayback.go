@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/container"
+
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
@@ -17,7 +19,7 @@ func WayBack(stack string, p api.ComposeProject) string {
 		"If volumes have moved, move them back first.", stack, composeCommand(p, "start"))
 }
 
-// HowToStart says what to do with a project that was restored.
+// HowToStart says what to do with a project that was restored. A node of 0.9 restores "always" too.
 func HowToStart(p api.ComposeProject) string {
 	text := fmt.Sprintf("To go back to Docker Compose, run %s, with any other files and profiles that you use.",
 		composeCommand(p, "start"))
@@ -26,6 +28,30 @@ func HowToStart(p api.ComposeProject) string {
 			"deploy the stack again."
 	}
 	return text
+}
+
+// DormantPolicy returns the closest restart policy with which a stopped container stays stopped at a boot. The engine
+// then starts those with "always", those with "on-failure" and a nonzero exit code, and those with "unless-stopped"
+// that nobody has stopped, such as one that has failed to start.
+func DormantPolicy(policy container.RestartPolicy, state container.State) container.RestartPolicy {
+	hasFailedToStart := state.Error != ""
+	switch {
+	case hasFailedToStart, policy.IsOnFailure() && state.ExitCode != 0:
+		return container.RestartPolicy{Name: container.RestartPolicyDisabled}
+	case policy.IsAlways():
+		return container.RestartPolicy{Name: container.RestartPolicyUnlessStopped}
+	}
+	return policy
+}
+
+// HowToRestorePolicy is for a container whose restart policy stays off.
+func HowToRestorePolicy(c api.ComposeContainer, policy container.RestartPolicy) string {
+	value := string(policy.Name)
+	if policy.MaximumRetryCount > 0 {
+		value += fmt.Sprint(":", policy.MaximumRetryCount)
+	}
+	return fmt.Sprintf("The restart policy of container %s stays off, or it would start at the next boot. "+
+		"If you go back to it, run 'docker update --restart %s %[1]s'.", c.Name, value)
 }
 
 // HowToRecreate says what to do with a project that was not restored.

@@ -3,6 +3,8 @@ package takeover
 import (
 	"testing"
 
+	"github.com/docker/docker/api/types/container"
+
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
@@ -48,5 +50,26 @@ func TestAnExternalNetworkIsKeptWithItsGuests(t *testing.T) {
 	p := Decide(newBlog(flag, guest, external).Facts)
 	if len(p.Refusals)+len(p.FreedBridges().Devices) > 0 || len(p.Steps.KeptNetworks) != 1 {
 		t.Errorf("got %+v", p)
+	}
+}
+
+func TestDormantPolicy(t *testing.T) {
+	killed, blocked := container.State{ExitCode: 137}, container.State{Error: "port is already allocated"}
+	for _, c := range []struct {
+		policy container.RestartPolicyMode
+		state  container.State
+		want   container.RestartPolicyMode
+	}{
+		{"always", killed, "unless-stopped"},
+		{"always", blocked, "no"},
+		{"unless-stopped", killed, "unless-stopped"},
+		{"unless-stopped", blocked, "no"},
+		{"on-failure", container.State{}, "on-failure"},
+		{"on-failure", killed, "no"},
+		{"no", killed, "no"},
+	} {
+		if got := DormantPolicy(container.RestartPolicy{Name: c.policy}, c.state); got.Name != c.want {
+			t.Errorf("%s with %+v becomes %s, want %s", c.policy, c.state, got.Name, c.want)
+		}
 	}
 }
