@@ -267,7 +267,7 @@ func (r *runner) recordSuccess(ctx context.Context, s step) {
 // retryable reports whether a step that failed with err may succeed later.
 func retryable(err error) bool {
 	temporary := []error{
-		docker.ErrUnavailable, blobfetch.ErrUnreachable, volumehost.ErrNotMounted, // something is down
+		docker.ErrUnavailable, blobfetch.ErrUnreachable, volumehost.ErrNotMounted, docker.ErrNoBridge, // something is down
 		docker.ErrOccupied, docker.ErrVolumeInUse, replicastore.ErrInUse, errRevived, // another container must stop first
 		context.DeadlineExceeded, context.Canceled, // the step was interrupted
 	}

@@ -52,6 +52,10 @@ func (n *Node) recoverAll(ctx context.Context, req backup.RecoverRequest, from *
 	if err != nil {
 		return nil, apierror.Unavailable(recovery.NotBegun+"the volumes need the Docker Engine: %v; start it", err)
 	}
+	networks, err := docker.NodeNetworks(ctx, engine)
+	if err != nil {
+		return nil, fmt.Errorf(recovery.NotBegun+"%w", err)
+	}
 	origin := fmt.Sprint(from.Backup.ClusterID, " ", from.Backup.Taken.UnixNano())
 	volumes, err := volumehost.NewRestore(ctx, docker.CopyEngine{Adapter: engine}, origin, req.ReplaceVolumes,
 		n.cfg.Logger)
@@ -59,7 +63,7 @@ func (n *Node) recoverAll(ctx context.Context, req backup.RecoverRequest, from *
 		return nil, fmt.Errorf(recovery.NotBegun+"%w", err)
 	}
 	machine := n.recoveryMachine(&recovery.Survivors{Dial: n.dialSurvivor, Idle: true})
-	machine.Description = placementDescription(info)
+	machine.Description, machine.Networks = placementDescription(info), networks
 	plan, err := machine.RestoreAll(ctx, req, from, volumes)
 	if err := volumes.Close(context.WithoutCancel(ctx)); err != nil {
 		n.cfg.Logger.Warn("cannot delete staged volumes", "err", err, "todo", "nothing: the node tries again later")

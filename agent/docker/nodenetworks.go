@@ -2,6 +2,7 @@ package docker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,6 +19,9 @@ import (
 
 // This file connects a container to its node's own bridges (see package nodenetwork), where it has to look like the
 // one that Compose would create.
+
+// ErrNoBridge matches errors that mean that the node lacks a bridge of the task, as after a recovery. Repeat the step.
+var ErrNoBridge = errors.New("no bridge network")
 
 // NodeNetworks returns, by name, the drivers of the networks that users have created in the engine.
 func NodeNetworks(ctx context.Context, e Engine) (map[string]string, error) {
@@ -46,8 +50,8 @@ func (c *Controller) checkNodeNetworks(ctx context.Context, n Node) error {
 	}
 	for _, name := range m.Names() {
 		if drivers[name] != network.NetworkBridge {
-			return fmt.Errorf("%s has no bridge network %s; run 'docker network create %[2]s' there, or deploy the "+
-				"stack again if an overlay network has replaced it", n.Description.Hostname, name)
+			return fmt.Errorf("%s has %w %s; run 'docker network create %[3]s' there, or deploy the "+
+				"stack again if an overlay network has replaced it", n.Description.Hostname, ErrNoBridge, name)
 		}
 	}
 	return nil

@@ -16,7 +16,7 @@ services:
     container_name: site
     environment: {VERSION: web}
     ports: ["8080:8000", {target: 8000, published: 8082, mode: host}]
-    volumes: ["rows:/rows"]
+    volumes: ["rows:/rows", "/etc/site:/site"]
     networks: {default: {}, edge: {aliases: [www], ipv4_address: 172.29.7.200}}
   solo:
     <<: *all
@@ -67,6 +67,7 @@ get blog_web db ours; get blog_web sql ours; get blog_worker db ours; get blog_w
 	const create = "docker network create --subnet 172.29.7.0/24 a.edge"
 	const deploy = "miniswarm stack deploy blog"
 	expectParts(t, on("vm1", "! "+deploy), "miniswarm network create", "docker network create a.edge")
+	on("vm2", "mkdir /etc/site; echo kept >/etc/site/page")
 	on("vm2", create+"; docker run -d --restart always --name neighbor --network a.edge "+
 		"--network-alias db --network-alias sql -e VERSION=theirs "+c.witness+":1")
 	c.startSSHForKeys(t)
@@ -99,15 +100,21 @@ get blog_web db ours; get blog_web sql ours; get blog_worker db ours; get blog_w
 	}
 	expectConnected()
 
+	on("vm1", `sed -i 's/^  solo:/&\n    restart: "no"/' compose.yml; `+deploy) // it gets only one attempt
 	on("vm1", "echo a passphrase >key; chmod 600 key; miniswarm backup --all --key-file key backup")
 	must(t, c.Fail(t.Context(), "vm2"))
 	if err := inTurn(c.Fail, c.discardDisk, c.Start)(t.Context(), "vm1"); err != nil {
 		t.Fatal(err)
 	}
-	expectParts(t, on("vm1", "miniswarm recover --all --advertise-addr eth0 --from backup --key-file key || true"),
-		needs+"its old node; run 'docker network create a.edge'")
-	expectNone(t, on("vm1", create+" || true; "+deploy), "no longer waits")
-	await("vm1", "get blog_solo site web")
+	on("vm1", "docker network rm a.edge") // the engine's files are not on that disk
+	report := on("vm1", "miniswarm recover --all --advertise-addr eth0 --from backup --key-file key")
+	expectParts(t, report, "blog_solo: it starts when this node has the bridge network a.edge",
+		"run 'docker network create a.edge'")
+	expectNone(t, report, "cannot tell", "import its data", "constraint node.id")
+	c.waitForOutput(t, "vm1", "service ps --no-trunc blog_solo", "run 'docker network create a.edge' there")
+	on("vm1", create)
+	await("vm1", "get blog_solo site web; get blog_worker db ours; grep kept /etc/site/page")
+	expectNone(t, on("vm1", deploy), "Updat")
 
 	on("vm1", "miniswarm network create shared; sed -i s/a.edge/shared/ compose.yml; "+deploy)
 	expectNone(t, c.miniswarm(t, "vm1", "service", "inspect", "-f", "{{json .Spec}}", "blog_web"), "node.id", "a.edge")

@@ -108,6 +108,18 @@ func NodeOf(task *swarm.TaskSpec) string {
 	return ""
 }
 
+// MovePin points a task's pin at another node, and reports whether it has one. It changes nothing that specs share.
+func MovePin(task *swarm.TaskSpec, nodeID string) bool {
+	if NodeOf(task) == "" {
+		return false
+	}
+	p := *task.Placement
+	p.Constraints = slices.Clone(p.Constraints)
+	p.Constraints[slices.Index(p.Constraints, Pin(NodeOf(task)))] = Pin(nodeID)
+	task.Placement = &p
+	return true
+}
+
 // HowToFree says how a service comes to run on other nodes.
 const HowToFree = "to let it move, replace the bridge with an overlay network in its Compose file, and deploy again"
 

@@ -51,6 +51,8 @@ type Machine struct {
 	Survivors   *Survivors
 	// Description is that of the node which 'recover --all' makes of this machine.
 	Description swarm.NodeDescription
+	// Networks has the drivers of the engine's own networks by name, for 'recover --all'.
+	Networks map[string]string
 }
 
 // Plan is a recovered cluster that is ready to be written.
@@ -241,7 +243,11 @@ func (m *Machine) makeOnlyManager(p *Plan, former *statedir.State, snap *cluster
 		return fmt.Errorf("make this machine the only manager: %w", err)
 	}
 	if p.all {
-		r.All = p.full.describe(snap, p.salvaged.State.Snapshot(), r.NodeID)
+		pins := &cluster.Txn{Time: txn.Time, Changes: movePins(p.salvaged.State.Snapshot(), r.NodeID)}
+		if _, err := p.salvaged.State.Apply(pins, p.salvaged.Index+1); err != nil {
+			return fmt.Errorf("move the services on bridge networks to this machine: %w", err)
+		}
+		r.All = p.full.describe(snap, p.salvaged.State.Snapshot(), r.NodeID, m.Networks)
 	}
 	r.Addr, r.Epoch, r.Objects = state.AdvertiseAddr, c.Epoch, backup.Count(p.salvaged.State.Snapshot())
 	for _, g := range c.Grants {

@@ -1,0 +1,72 @@
+package recovery
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+	"github.com/miniswarm/miniswarm/node/internal/statedir"
+	"github.com/miniswarm/miniswarm/raftstore"
+)
+
+func TestAServiceOnABridgeFollowsToTheNewNode(t *testing.T) {
+	for name, tc := range map[string]struct {
+		drivers   map[string]string
+		addresses map[string]*network.EndpointIPAMConfig
+		want      string
+	}{
+		"with the bridge": {drivers: map[string]string{"proxy": "bridge"}},
+		"without it":      {want: "run 'docker network create proxy'"},
+		"a fixed address": {
+			addresses: map[string]*network.EndpointIPAMConfig{"proxy": {IPv4Address: "172.29.7.9"}},
+			want:      "run 'docker network create --subnet SUBNET proxy' with a subnet that contains 172.29.7.9",
+		},
+	} {
+		state, c, s, n := cluster.NewState(), &cluster.Cluster{}, &cluster.Service{}, &cluster.Node{}
+		c.ID, c.Spec.Name, n.ID = "cluster", cluster.ClusterName, "old"
+		s.ID, s.Spec.Name, s.Spec.Mode.Replicated = "service", "web", &swarm.ReplicatedService{Replicas: new(uint64(1))}
+		m := nodenetwork.Membership{Networks: []swarm.NetworkAttachmentConfig{{Target: "proxy"}}, Addresses: tc.addresses}
+		s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id != x", nodenetwork.Pin("old")}}
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+			Labels: map[string]string{cluster.LabelNodeNetworks: m.Label()},
+			Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}},
+		}
+		s.PreviousSpec = new(s.Spec)
+		task := volumeplace.Sample(s, 1)
+		task.ID, task.NodeID, task.Status.State = "task", "old", swarm.TaskStateRunning
+		release := &cluster.Release{ID: "release", Stack: "site", Number: 1, Services: []swarm.ServiceSpec{s.Spec}}
+		for _, o := range []cluster.Object{c, s, n, task, release} {
+			state.Restore(o)
+		}
+		volumes := []archive.Volume{{Name: "data", NodeID: "old"}}
+		w := &fullBackup{index: archive.Index{Volumes: volumes}, volumes: volumes}
+		p := &Plan{salvaged: &raftstore.Salvaged{State: state}, state: &statedir.State{}, full: w, all: true}
+		p.self.NodeID, p.Report.NodeID = "new", "new"
+		must(t, (&Machine{Now: time.Now, Networks: tc.drivers}).makeOnlyManager(p, nil, state.Snapshot()))
+
+		said := p.Report.All.Waiting
+		if len(said) != min(len(tc.want), 1) || !strings.HasSuffix(strings.Join(said, ""), tc.want) {
+			t.Errorf("%s: the report says %q, want %q", name, said, tc.want)
+		}
+		after := state.Snapshot()
+		for what, spec := range map[string]swarm.TaskSpec{
+			"service":       after.Service(s.ID).Spec.TaskTemplate,
+			"previous spec": after.Service(s.ID).PreviousSpec.TaskTemplate,
+			"task":          after.Task(task.ID).Spec,
+			"release":       slices.Collect(after.Releases())[0].Services[0].TaskTemplate,
+		} {
+			if got := spec.Placement.Constraints; !slices.Equal(got, []string{"node.id != x", nodenetwork.Pin("new")}) {
+				t.Errorf("%s: the %s has the constraints %q", name, what, got)
+			}
+		}
+	}
+}
