@@ -20,6 +20,8 @@ type ComposeQuery struct {
 	TakeOver bool
 	// Details asks for [ComposeDetails], in a takeover. A leader of 0.8, which would not wait for them, drops it.
 	Details bool `json:",omitempty"`
+	// Copied has the paths of the stack's configs and secrets. Compose copies some in, so they are no written data.
+	Copied []string `json:",omitempty"`
 	// Data has volumes and absolute paths, for [ComposeResponse.OtherWriters].
 	Data []string `json:",omitempty"`
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // addDetails adds what a takeover compares with the stack. The engine lists written files only until the deadline.
-func (h Host) addDetails(ctx context.Context, c *api.ComposeContainer, deadline time.Time) error {
+func (h Host) addDetails(ctx context.Context, c *api.ComposeContainer, copied []string, deadline time.Time) error {
 	have, err := h.Engine.Inspect(ctx, c.ID)
 	if err != nil {
 		return err
@@ -48,7 +48,7 @@ func (h Host) addDetails(ctx context.Context, c *api.ComposeContainer, deadline 
 	if err != nil {
 		d.WrittenError = err.Error()
 	}
-	d.Written, c.Details = takeover.WrittenDirectories(changes, mountPoints(have)), d
+	d.Written, c.Details = takeover.WrittenDirectories(changes, append(mountPoints(have), copied...)), d
 	return nil
 }
 

@@ -72,7 +72,7 @@ func (h Host) find(ctx context.Context, q api.ComposeQuery) (found []api.Compose
 		for _, c := range members[name] {
 			described, err := h.describe(ctx, c)
 			if err == nil && q.TakeOver && q.Details && !described.OneOff {
-				err = h.addDetails(ctx, &described, deadline)
+				err = h.addDetails(ctx, &described, q.Copied, deadline)
 			}
 			if cerrdefs.IsNotFound(err) {
 				continue

@@ -29,7 +29,7 @@ import (
 func (d *deployment) findCompose(ctx context.Context) (await func(context.Context) error) {
 	q := api.ComposeQuery{
 		Names: []string{d.name, d.stack.Project}, Dir: d.projectDir(), Data: d.takeoverFacts().AddedData(),
-		TakeOver: d.TakeOver, Details: d.TakeOver,
+		TakeOver: d.TakeOver, Details: d.TakeOver, Copied: d.takeoverFacts().CopiedFiles(),
 	}
 	var found api.ComposeResponse
 	var g errgroup.Group
@@ -75,6 +75,7 @@ func (f *facts) takeoverFacts() takeover.Facts {
 		old, isDeployed := f.deployed[spec.Name]
 		t.Services[f.key(spec.Name)] = takeover.Service{
 			ServiceSpec: spec, Image: f.imageFacts(spec), IsDeployed: isDeployed,
+			SetsMACAddress: compose.SetsMACAddress(f.stack, f.key(spec.Name)),
 			DeployedMounts: cmp.Or(old.Spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Mounts,
 		}
 	}

@@ -40,6 +40,7 @@ type Service struct {
 	Image          Image
 	IsDeployed     bool
 	DeployedMounts []mount.Mount
+	SetsMACAddress bool
 }
 
 // Plan is the result of [Decide].

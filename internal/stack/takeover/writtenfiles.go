@@ -20,6 +20,24 @@ const maxWritten = 12
 // packageTrees are listed last. Entrypoints write their configuration there.
 var packageTrees = strings.Fields("/bin /etc /lib /sbin /usr/bin /usr/include /usr/lib /usr/sbin /usr/share")
 
+// CopiedFiles returns the value of [api.ComposeQuery.Copied].
+func (f Facts) CopiedFiles() (paths []string) {
+	for _, s := range f.Services {
+		for _, c := range s.TaskTemplate.ContainerSpec.Configs {
+			if c.File != nil {
+				paths = append(paths, path.Join("/", c.File.Name))
+			}
+		}
+		for _, secret := range s.TaskTemplate.ContainerSpec.Secrets {
+			if path.IsAbs(secret.File.Name) { // the others are in /run
+				paths = append(paths, secret.File.Name)
+			}
+		}
+	}
+	slices.Sort(paths)
+	return paths
+}
+
 // WrittenDirectories returns where a container has written outside its mounts, temporary and cache paths. A new
 // directory stands for all that is in it. A result beyond maxWritten is cut after one more.
 func WrittenDirectories(changes []container.FilesystemChange, mounts []string) []string {
