@@ -53,6 +53,7 @@ func TestComposeServer(t *testing.T) {
 			return err
 		})
 	})
+	s.switchToDomains(t)
 	s.expectFollowed(t, "docs/compose-server.md")
 }
 
@@ -147,6 +148,29 @@ func (s *composeServer) switchToOverlay(t *testing.T) {
 		dockerProvider, "",
 		"[proxy, edge]", "[edge]",
 		bridge, "")
+}
+
+func (s *composeServer) switchToDomains(t *testing.T) {
+	for site, port := range map[string]int{"files": 80, "notes": 8000, "registry": 5000} {
+		s.shell(t, site, fmt.Sprintf(`cat >compose.override.yml <<END
+services:
+  web:
+    deploy:
+      labels:
+        miniswarm.domain: %s.internal:%d
+END`, site, port))
+	}
+	s.step(t, "domain beside Traefik", nil, func() {
+		refusal := s.shell(t, "files", "! miniswarm stack deploy")
+		expectParts(t, refusal, "service traefik_traefik publishes", "If it is a reverse proxy")
+		expectNone(t, refusal, "service update")
+	})
+	s.step(t, "domains", serverSites, func() {
+		s.shell(t, ".", "miniswarm stack rm --wait traefik")
+		for _, site := range serverSites {
+			s.shell(t, site, "miniswarm stack deploy")
+		}
+	})
 }
 
 // deployEdited deploys a project after replacing texts in its Compose file.

@@ -24,6 +24,11 @@ func TestDomains(t *testing.T) {
 	on := func(name string) func(*swarm.ServiceSpec) {
 		return func(s *swarm.ServiceSpec) { s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: name}} }
 	}
+	publishBoth := func(s *swarm.ServiceSpec) {
+		s.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{
+			{Protocol: "tcp", PublishedPort: 443, TargetPort: 8443}, {Protocol: "tcp", PublishedPort: 80, TargetPort: 8000},
+		}}
+	}
 	job := func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}} }
 	w := simulate.New(simulate.Options{})
 	if err := w.Join(simulate.Machine{}); err != nil {
@@ -41,6 +46,8 @@ func TestDomains(t *testing.T) {
 		starts           int // -1 for a refusal
 		says             string
 	}{
+		{"old", "", publishBoth, 1, ""},
+		{"old", "old.test:80", publishBoth, -1, "as in '--publish-rm 8000 --publish-rm 8443 --domain NAME:8000'"},
 		{"old", "", publish(80, "tcp"), 1, ""},
 		{"web", "a.test:80", nil, -1, "but service old publishes 80"},
 		{"old", "old.test:80", publish(80, "tcp"), -1, "port 80 cannot be published beside a domain"},

@@ -107,20 +107,26 @@ func checkReplacedPort(snap *cluster.Snapshot, domains []cluster.Domain, old *cl
 }
 
 // howToReplace continues a message if a service has the port already. It may be nil.
-func howToReplace(svc *cluster.Service, p swarm.PortConfig) string {
+func howToReplace(svc *cluster.Service) string {
 	if svc == nil || !slices.ContainsFunc(heldPorts(svc), domain.OnProxyPort) {
 		return ""
 	}
-	return "; --publish-rm takes the port of the containers, as in '" + replacing(p) + "'"
+	return "; --publish-rm takes the port of the containers, as in '" + replacing(heldPorts(svc)) + "'"
 }
 
-// replacing returns the flags of "service update" that give a service a domain in place of a published port.
-func replacing(p swarm.PortConfig) string {
-	remove := fmt.Sprint(p.TargetPort)
-	if !onMesh(p) {
-		remove = "target=" + remove + ",mode=host"
+// replacing returns the flags of "service update" that give a service a domain in place of ports 80 and 443. It has
+// at least one of them.
+func replacing(ports []swarm.PortConfig) (flags string) {
+	ports = slices.DeleteFunc(slices.Clone(ports), func(p swarm.PortConfig) bool { return !domain.OnProxyPort(p) })
+	slices.SortFunc(ports, func(a, b swarm.PortConfig) int { return cmp.Compare(a.PublishedPort, b.PublishedPort) })
+	for _, p := range slices.Compact(ports) {
+		remove := fmt.Sprint(p.TargetPort)
+		if !onMesh(p) {
+			remove = "target=" + remove + ",mode=host"
+		}
+		flags += "--publish-rm " + remove + " "
 	}
-	return fmt.Sprintf("--publish-rm %s --domain NAME:%d", remove, p.TargetPort)
+	return fmt.Sprintf("%s--domain NAME:%d", flags, ports[0].TargetPort)
 }
 
 // checkProxyPorts refuses a service after which the cluster would have a domain, and port 80 or 443 published.
@@ -131,7 +137,7 @@ func checkProxyPorts(snap *cluster.Snapshot, spec swarm.ServiceSpec, id string) 
 	case at >= 0 && hasDomain:
 		return apierror.PortOfDomains.Mark(httpapi.InvalidArgumentf(
 			"port %d cannot be published beside a domain: the proxy needs 80 and 443%s", own[at].PublishedPort,
-			howToReplace(snap.Service(id), own[at])))
+			howToReplace(snap.Service(id))))
 	case at < 0 && !hasDomain:
 		return nil
 	}
@@ -147,7 +153,7 @@ func checkProxyPorts(snap *cluster.Snapshot, spec swarm.ServiceSpec, id string) 
 			p := held[slices.IndexFunc(held, domain.OnProxyPort)]
 			return apierror.ProxyPortPublished.Mark(httpapi.InvalidArgumentf(
 				"a domain needs ports 80 and 443 of every node, but service %s publishes %d", other.Spec.Name,
-				p.PublishedPort), other.Spec.Name, replacing(p))
+				p.PublishedPort), other.Spec.Name, replacing(held))
 		}
 	}
 	return nil

@@ -153,8 +153,8 @@ var (
 	PortOfDomains    = reason("port-of-domains", FieldPorts, "cannot be published beside a domain",
 		"Serve this service by a domain (--domain NAME:PORT) in place of the port, or publish another port.")
 	ProxyPortPublished = reason("proxy-port-published", FieldLabels, "of every node, but service ",
-		"Give that service a domain in place of the port:\n"+
-			"'miniswarm service update ${2} ${1}'.")
+		"First replace that service's ports 80 and 443 with a domain of its own.\n"+
+			"If it is a reverse proxy for other sites, remove it instead, and give each site a domain.")
 	ProxyPortTaken = reason("proxy-port-taken", FieldLabels, "of every node, but on ",
 		"Stop that program, or move it to another port.")
 
