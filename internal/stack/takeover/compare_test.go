@@ -152,13 +152,13 @@ func TestComparison(t *testing.T) {
 func TestWrittenSystemFilesShareOneNote(t *testing.T) {
 	b := newBlog(flag)
 	b.web.Name = "blog-web-1"
-	b.db.Details.Written, b.web.Details.Written = []string{"/etc"}, []string{"/etc/nginx", "/usr/share/nginx"}
+	b.db.Details.Written, b.web.Details.Written = []string{"/etc"}, []string{"/etc/nginx", "/etc/php"}
 	got := Decide(b.Facts).Warnings
 	if len(got) != 1 || strings.Contains(got[0], "Warning") ||
-		!strings.Contains(got[0], "blog-db-1 (/etc), blog-web-1 (/etc/nginx, /usr/share/nginx)") {
+		!strings.Contains(got[0], "blog-db-1 (/etc), blog-web-1 (/etc/nginx, /etc/php)") {
 		t.Errorf("got %q", got)
 	}
-	b.db.Details.Written = []string{"/data", "/etc"}
+	b.db.Details.Written = []string{"/etc", "/usr/share/elasticsearch/data"}
 	if got := Decide(b.Facts).Warnings; len(got) != 2 || !strings.HasPrefix(got[0], "Warning: container blog-db-1") {
 		t.Errorf("with data: got %q", got)
 	}

@@ -61,7 +61,7 @@ type Plan struct {
 type decider struct {
 	Facts
 	Plan
-	// systemWrites names the containers that have written only to packageTrees outside their mounts.
+	// systemWrites names the containers that have written only to /etc outside their mounts.
 	systemWrites []string
 }
 
@@ -158,8 +158,8 @@ func (d *decider) takeOver(p api.ComposeProject) {
 		}
 	}
 	if len(d.systemWrites) > 0 {
-		d.say("Changed system files, which images usually generate at startup, stay in the old containers: " +
-			strings.Join(d.systemWrites, ", ") + ".")
+		d.say("Files written to /etc are not copied, and stay in the old containers: " +
+			strings.Join(d.systemWrites, ", ") + ". Most images generate them at startup; save others with 'docker cp'.")
 	}
 }
 

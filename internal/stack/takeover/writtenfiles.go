@@ -17,7 +17,7 @@ import (
 // maxWritten limits the directories in a warning. A package upgrade in a container writes to hundreds.
 const maxWritten = 12
 
-// packageTrees are listed last. Entrypoints write their configuration there.
+// packageTrees are listed last.
 var packageTrees = strings.Fields("/bin /etc /lib /sbin /usr/bin /usr/include /usr/lib /usr/sbin /usr/share")
 
 // CopiedFiles returns the value of [api.ComposeQuery.Copied].
@@ -67,18 +67,17 @@ func WrittenDirectories(changes []container.FilesystemChange, mounts []string) [
 	}
 	var likelyData, ofPackages []string
 	for _, dir := range slices.Sorted(maps.Keys(written)) {
-		if mayHaveData(dir) {
-			likelyData = append(likelyData, dir)
-		} else {
+		if slices.ContainsFunc(packageTrees, func(tree string) bool { return subpath.Within(dir, tree) }) {
 			ofPackages = append(ofPackages, dir)
+		} else {
+			likelyData = append(likelyData, dir)
 		}
 	}
 	return append(likelyData, ofPackages...)[:min(len(written), maxWritten+1)]
 }
 
-func mayHaveData(dir string) bool {
-	return !slices.ContainsFunc(packageTrees, func(tree string) bool { return subpath.Within(dir, tree) })
-}
+// mayHaveData is false only where entrypoints write their configuration. Elasticsearch keeps its data in /usr/share.
+func mayHaveData(dir string) bool { return !subpath.Within(dir, "/etc") }
 
 func (d *decider) warnOfWrittenFiles(c api.ComposeContainer) {
 	var list []string
