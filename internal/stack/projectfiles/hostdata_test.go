@@ -93,8 +93,9 @@ func TestListedHostData(t *testing.T) {
 	}
 }
 
-func TestOnlyWarningsRepeatTheTable(t *testing.T) {
-	for mounts, want := range map[string]int{"/srv": 0, "./none": 0, "/none": 0, "./big": 1} {
+// The table does not show that a directory is new, which may be the only sign of a mistyped path.
+func TestOnlyWarningsAndNewDirectoriesRepeatTheTable(t *testing.T) {
+	for mounts, want := range map[string]int{"/srv": 0, "./none": 1, "/none": 1, "./big": 1} {
 		w := newServer()
 		w.deploy(mounts)
 		namesNoVolume := func(l Line) bool { return l.InTable || !strings.Contains(l.Text, "volume s_") }

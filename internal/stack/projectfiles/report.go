@@ -73,19 +73,20 @@ func (p *Plan) Lines() (lines []Line) {
 	return lines
 }
 
-// isInTable reports whether a mount's outcome only says what and where it is, and nothing about edits or lost data.
+// isInTable reports whether a mount's outcome only says what and where it is, and nothing about edits or missing data.
 func (p *Plan) isInTable(d decision) bool {
 	switch d.fate {
 	case sent:
 		return d.local.Kind != Missing
 	case seeded:
 		isLost := d.exists && p.where(d) == ""
-		return !isLost && !p.isEdited(d) && d.local.Err == nil
+		startsEmpty := !d.exists && d.local.Kind == Missing
+		return !isLost && !startsEmpty && !p.isEdited(d) && d.local.Err == nil
 	case stays:
 		isPinned := d.node != nil && !d.node.Drained
 		return isPinned && !d.isOutdated && p.ownCopyNote(d) == ""
 	}
-	return d.fate == created
+	return d.fate == created && d.exists
 }
 
 func (p *Plan) levelOfOutcome(d decision) Level {
