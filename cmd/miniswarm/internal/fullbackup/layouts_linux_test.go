@@ -115,8 +115,11 @@ func TestWrittenFilesComeBackInRareLayouts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l := layout{forms: tc.forms, late: map[string]bool{media: true, thumbs: true}, services: tc.services}
-			outcomes := playLayout(t, l, rand.New(rand.NewPCG(0, 0)))
+			l := layout{forms: tc.forms, late: map[string]bool{}, services: tc.services}
+			for _, path := range slices.Concat(mediaPaths, volumePaths) {
+				l.late[path] = true
+			}
+			outcomes := playLayout(t, l, rand.New(rand.NewPCG(testseed.First(t), 0)))
 			if slices.Contains(outcomes, wholeBackup) != tc.isWhole {
 				t.Errorf("got %q, want a whole backup: %v", outcomes, tc.isWhole)
 			}
