@@ -14,7 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -221,37 +220,6 @@ func moveVolumes(snap *cluster.Snapshot, places map[volumeplace.Place]bool, node
 		}
 	}
 	return changes, warnings
-}
-
-// movePins points the services on bridge networks at a node, also in the specs that a rollback would bring back.
-func movePins(snap *cluster.Snapshot, nodeID string) (changes []cluster.Change) {
-	for old := range snap.Services() {
-		s := *old
-		isMoved := nodenetwork.MovePin(&s.Spec.TaskTemplate, nodeID)
-		if s.PreviousSpec != nil {
-			s.PreviousSpec = new(*s.PreviousSpec)
-			isMoved = nodenetwork.MovePin(&s.PreviousSpec.TaskTemplate, nodeID) || isMoved
-		}
-		if isMoved {
-			changes = append(changes, cluster.UpdateOf(&s))
-		}
-	}
-	for old := range snap.Tasks() {
-		if t := *old; nodenetwork.MovePin(&t.Spec, nodeID) {
-			changes = append(changes, cluster.UpdateOf(&t))
-		}
-	}
-	for old := range snap.Releases() {
-		r, isMoved := *old, false
-		r.Services = slices.Clone(r.Services)
-		for i := range r.Services {
-			isMoved = nodenetwork.MovePin(&r.Services[i].TaskTemplate, nodeID) || isMoved
-		}
-		if isMoved {
-			changes = append(changes, cluster.UpdateOf(&r))
-		}
-	}
-	return changes
 }
 
 // refuseSurvivors refuses to forget a manager that responds: its replicas would run a second time.

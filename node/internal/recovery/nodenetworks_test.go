@@ -70,3 +70,47 @@ func TestAServiceOnABridgeFollowsToTheNewNode(t *testing.T) {
 		}
 	}
 }
+
+func TestBridgesOfTwoNodesAreNotMerged(t *testing.T) {
+	for name, tc := range map[string]struct {
+		bridgeOfB, restoredFrom string
+		want                    []string
+	}{
+		"different names":         {bridgeOfB: "other", want: []string{"new", "new"}},
+		"one name":                {bridgeOfB: "proxy", want: []string{"new", "b"}},
+		"one name and one volume": {bridgeOfB: "proxy", restoredFrom: "b", want: []string{"a", "new"}},
+		"one volume":              {bridgeOfB: "other", restoredFrom: "a", want: []string{"new", "b"}},
+	} {
+		state, c, w := cluster.NewState(), &cluster.Cluster{}, &fullBackup{}
+		c.ID, c.Spec.Name = "cluster", cluster.ClusterName
+		state.Restore(c)
+		for node, bridge := range map[string]string{"a": "proxy", "b": tc.bridgeOfB} {
+			s, n := &cluster.Service{}, &cluster.Node{}
+			n.ID, s.ID, s.Spec.Name = node, node, node
+			m := nodenetwork.Membership{Networks: []swarm.NetworkAttachmentConfig{{Target: bridge}}}
+			s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{nodenetwork.Pin(node)}}
+			s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+				Labels: map[string]string{cluster.LabelNodeNetworks: m.Label()},
+				Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}},
+			}
+			state.Restore(n)
+			state.Restore(s)
+		}
+		if tc.restoredFrom != "" {
+			w.index.Volumes = []archive.Volume{{Name: "data", NodeID: "a"}, {Name: "data", NodeID: "b"}}
+			w.volumes = []archive.Volume{{Name: "data", NodeID: tc.restoredFrom}}
+		}
+		p := &Plan{salvaged: &raftstore.Salvaged{State: state}, state: &statedir.State{}, full: w, all: true}
+		p.self.NodeID, p.Report.NodeID = "new", "new"
+		must(t, (&Machine{Now: time.Now}).makeOnlyManager(p, nil, state.Snapshot()))
+		said := strings.Join(p.Report.All.Waiting, "\n")
+		for i, service := range []string{"a", "b"} {
+			pin := nodenetwork.NodeOf(&state.Snapshot().Service(service).Spec.TaskTemplate)
+			stays := strings.Contains(said, service+": it needs the")
+			follows := strings.Contains(said, service+": it starts when")
+			if pin != tc.want[i] || stays != (pin != "new") || follows == stays {
+				t.Errorf("%s: %s is pinned to %s, want %s; the report says:\n%s", name, service, pin, tc.want[i], said)
+			}
+		}
+	}
+}

@@ -243,7 +243,8 @@ func (m *Machine) makeOnlyManager(p *Plan, former *statedir.State, snap *cluster
 		return fmt.Errorf("make this machine the only manager: %w", err)
 	}
 	if p.all {
-		pins := &cluster.Txn{Time: txn.Time, Changes: movePins(p.salvaged.State.Snapshot(), r.NodeID)}
+		moved := movePins(p.salvaged.State.Snapshot(), p.full.bridgeNodes(snap), r.NodeID)
+		pins := &cluster.Txn{Time: txn.Time, Changes: moved}
 		if _, err := p.salvaged.State.Apply(pins, p.salvaged.Index+1); err != nil {
 			return fmt.Errorf("move the services on bridge networks to this machine: %w", err)
 		}

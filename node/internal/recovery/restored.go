@@ -1,15 +1,12 @@
 package recovery
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/docker/docker/api/types/network"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/backup/contents"
@@ -69,7 +66,7 @@ func (w *fullBackup) describe(
 			whys, resume = append(whys, unused...), false
 		}
 		unfit := obstacles(after, s, after.Node(self), len(whys) > 0)
-		for _, why := range slices.Concat(whys, unfit, missingBridges(s, networks)) {
+		for _, why := range slices.Concat(whys, unfit, missingBridges(s, self, networks)) {
 			r.Waiting = append(r.Waiting, s.Spec.Name+": "+why)
 		}
 		if resume {
@@ -156,29 +153,18 @@ func obstacles(snap *cluster.Snapshot, s *cluster.Service, n *cluster.Node, lack
 		}
 		hint := fmt.Sprintf("make this node meet it, or run 'miniswarm service update --constraint-rm %q %s'", text,
 			s.Spec.Name)
+		why := "no node meets its constraint " + text
+		if task := &s.Spec.TaskTemplate; nodenetwork.IsPin(task, text) {
+			why = fmt.Sprintf("it needs the %s of its old node", nodenetwork.Of(task))
+			hint = "create that on the node that is to run it, and deploy the stack again"
+		}
 		if lacksData {
 			hint = "import its data before you change that, or it starts without"
 		}
-		whys = append(whys, "no node meets its constraint "+text+"; "+hint)
+		whys = append(whys, why+"; "+hint)
 	}
 	if unfit := scheduler.UnfitPlatforms(snap, *p); len(unfit) > 0 {
 		whys = append(whys, "its image is not built for "+strings.Join(unfit, ", "))
-	}
-	return whys
-}
-
-// missingBridges returns a message for each bridge of the service that is not among the engine's networks.
-func missingBridges(s *cluster.Service, drivers map[string]string) (whys []string) {
-	m := nodenetwork.Of(&s.Spec.TaskTemplate)
-	for _, name := range m.Names() {
-		hint := fmt.Sprintf("run 'docker network create %s'", name)
-		if fixed := m.Addresses[name]; fixed != nil {
-			hint = fmt.Sprintf("run 'docker network create --subnet SUBNET %s' with a subnet that contains %s",
-				name, cmp.Or(fixed.IPv4Address, fixed.IPv6Address))
-		}
-		if drivers[name] != network.NetworkBridge {
-			whys = append(whys, fmt.Sprintf("it starts when this node has the bridge network %s; %s", name, hint))
-		}
 	}
 	return whys
 }
