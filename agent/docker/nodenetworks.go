@@ -50,8 +50,9 @@ func (c *Controller) checkNodeNetworks(ctx context.Context, n Node) error {
 	}
 	for _, name := range m.Names() {
 		if drivers[name] != network.NetworkBridge {
-			return fmt.Errorf("%s has %w %s; run 'docker network create %[3]s' there, or deploy the "+
-				"stack again if an overlay network has replaced it", n.Description.Hostname, ErrNoBridge, name)
+			return fmt.Errorf("%s has %w %s; run 'docker network create %[3]s' there, with its former options such as "+
+				"--subnet, or deploy the stack again if an overlay network has replaced it",
+				n.Description.Hostname, ErrNoBridge, name)
 		}
 	}
 	return nil

@@ -78,21 +78,29 @@ func movePins(snap *cluster.Snapshot, from map[string]bool, to string) (changes 
 }
 
 // missingBridges returns a message for each bridge of the service that is not among the engine's networks.
-func missingBridges(s *cluster.Service, self string, drivers map[string]string) (whys []string) {
+func missingBridges(
+	snap *cluster.Snapshot, s *cluster.Service, self string, drivers map[string]string,
+) (whys []string) {
 	if nodenetwork.NodeOf(&s.Spec.TaskTemplate) != self {
 		return nil
 	}
-	m := nodenetwork.Of(&s.Spec.TaskTemplate)
-	for _, name := range m.Names() {
-		hint := fmt.Sprintf("run 'docker network create %s'", name)
-		if fixed := m.Addresses[name]; fixed != nil {
-			hint = fmt.Sprintf("run 'docker network create --subnet SUBNET %s' with a subnet that contains %s",
-				name, cmp.Or(fixed.IPv4Address, fixed.IPv6Address))
-		}
+	for _, name := range nodenetwork.Of(&s.Spec.TaskTemplate).Names() {
 		if drivers[name] != network.NetworkBridge {
-			whys = append(whys, fmt.Sprintf(
-				"it starts when this node has the bridge network %s, with its former options; %s", name, hint))
+			whys = append(whys, fmt.Sprintf("it starts when this node has the bridge network %s, with its former "+
+				"options; %s", name, howToCreate(snap, name, self)))
 		}
 	}
 	return whys
+}
+
+// howToCreate gives the same advice for all services on a bridge, because one with a fixed address needs a subnet.
+func howToCreate(snap *cluster.Snapshot, bridge, self string) string {
+	for s := range snap.Services() {
+		task := &s.Spec.TaskTemplate
+		if fixed := nodenetwork.Of(task).Addresses[bridge]; fixed != nil && nodenetwork.NodeOf(task) == self {
+			return fmt.Sprintf("run 'docker network create --subnet SUBNET %s' with a subnet that contains %s",
+				bridge, cmp.Or(fixed.IPv4Address, fixed.IPv6Address))
+		}
+	}
+	return fmt.Sprintf("run 'docker network create %s'", bridge)
 }

@@ -44,7 +44,13 @@ func TestAServiceOnABridgeFollowsToTheNewNode(t *testing.T) {
 		task := volumeplace.Sample(s, 1)
 		task.ID, task.NodeID, task.Status.State = "task", "old", swarm.TaskStateRunning
 		release := &cluster.Release{ID: "release", Stack: "site", Number: 1, Services: []swarm.ServiceSpec{s.Spec}}
-		for _, o := range []cluster.Object{c, s, n, task, release} {
+		peer := &cluster.Service{} // its advice must suit the other's address
+		peer.ID, peer.Spec.Name, peer.Spec.TaskTemplate.Placement = "peer", "peer", s.Spec.TaskTemplate.Placement
+		m.Addresses = nil
+		peer.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+			Labels: map[string]string{cluster.LabelNodeNetworks: m.Label()},
+		}
+		for _, o := range []cluster.Object{c, s, peer, n, task, release} {
 			state.Restore(o)
 		}
 		volumes := []archive.Volume{{Name: "data", NodeID: "old"}}
@@ -54,7 +60,8 @@ func TestAServiceOnABridgeFollowsToTheNewNode(t *testing.T) {
 		must(t, (&Machine{Now: time.Now, Networks: tc.drivers}).makeOnlyManager(p, nil, state.Snapshot()))
 
 		said := p.Report.All.Waiting
-		if len(said) != min(len(tc.want), 1) || !strings.HasSuffix(strings.Join(said, ""), tc.want) {
+		lacksAdvice := func(line string) bool { return !strings.HasSuffix(line, tc.want) }
+		if len(said) != 2*min(len(tc.want), 1) || slices.ContainsFunc(said, lacksAdvice) {
 			t.Errorf("%s: the report says %q, want %q", name, said, tc.want)
 		}
 		after := state.Snapshot()

@@ -66,7 +66,7 @@ func (w *fullBackup) describe(
 			whys, resume = append(whys, unused...), false
 		}
 		unfit := obstacles(after, s, after.Node(self), len(whys) > 0)
-		for _, why := range slices.Concat(whys, unfit, missingBridges(s, self, networks)) {
+		for _, why := range slices.Concat(whys, unfit, missingBridges(after, s, self, networks)) {
 			r.Waiting = append(r.Waiting, s.Spec.Name+": "+why)
 		}
 		if resume {
