@@ -58,7 +58,7 @@ volumes: {files: {}}
 
 	run("vm1", "umount /etc/media/thumbs; sed -i 's|./data/db:|/etc/disk/db:|' /etc/app/compose.yaml; "+deploy)
 	c.waitForOutput(t, "vm1", "volume ls", hostdata.Name("shop", "/etc/disk/db"))
-	expectNone(t, run("vm1", backUp+"whole"), "partial")
+	expectNone(t, run("vm1", backUp+"whole"), "partial", "symbolic link")
 	expectFiles := func(host string) {
 		t.Helper()
 		for _, name := range []string{"shop_app", "shop_db", "shop_media"} {

@@ -27,8 +27,9 @@ type volumeCopy struct {
 	examples []string
 }
 
-// recordLink records a tar entry if it is a link that leads outside. Its name must be relative to the volume.
-func (v *volumeCopy) recordLink(e *entry) {
+// recordLink records a tar entry if it is a link that leads outside, and to none of the backup's volumes. Its name must
+// be relative to the volume.
+func (v *volumeCopy) recordLink(e *entry, volumes []Volume) {
 	if e.kind() != tar.TypeSymlink {
 		return
 	}
@@ -39,6 +40,10 @@ func (v *volumeCopy) recordLink(e *entry) {
 	}
 	hasTarget := func(dir string) bool { return strings.HasPrefix(path.Clean(target)+"/", dir) }
 	if slices.ContainsFunc(runtimeDirectories, hasTarget) {
+		return
+	}
+	isSaved := func(o Volume) bool { return o.NodeID == v.NodeID && o.Contains(Volume{Path: path.Clean(target)}) }
+	if v.Path != "" && slices.ContainsFunc(volumes, isSaved) { // in other volumes, the target is a container's path
 		return
 	}
 	if v.links++; v.links <= maxLinkExamples {

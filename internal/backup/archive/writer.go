@@ -89,7 +89,7 @@ func (w *Writer) Volume(v Volume, export io.Reader) error {
 		if e == nil {
 			break
 		}
-		current.recordLink(e)
+		current.recordLink(e, w.Index().Volumes)
 		if err := w.entry(current, e, export); err != nil {
 			return err
 		}
