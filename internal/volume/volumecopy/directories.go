@@ -21,7 +21,7 @@ type HostPath struct {
 	Created bool `json:",omitempty"`
 	// Services are the names of those whose data it is.
 	Services []string `json:",omitempty"`
-	// Mounts are those through which any service can write to the path, or to a part of it.
+	// Mounts are those of the path, or of a part of it, in any service.
 	Mounts []HostMount `json:",omitempty"`
 }
 
@@ -56,7 +56,7 @@ func FindHostPath(snap *cluster.Snapshot, volume string) (p HostPath, ok bool) {
 		}
 		for _, m := range c.Mounts {
 			p.Created = p.Created || creates(m)
-			if !m.ReadOnly && hostdata.Contains(p.HostData, m) && !slices.Contains(p.Mounts, hostMountOf(m)) {
+			if hostdata.Contains(p.HostData, m) && !slices.Contains(p.Mounts, hostMountOf(m)) {
 				p.Mounts = append(p.Mounts, hostMountOf(m))
 			}
 		}
@@ -115,10 +115,10 @@ type UncopiedMount struct {
 	Why string
 }
 
-// WhyUncopied returns why a copy lacks what replicas write through a mount, or "" if it does not.
+// WhyUncopied returns why a copy lacks the files of a mount, or "" if it does not.
 func (d DirectoryInfo) WhyUncopied(m mount.Mount) string {
 	for _, u := range d.Uncopied {
-		if !m.ReadOnly && u.HostMount == hostMountOf(m) {
+		if u.HostMount == hostMountOf(m) {
 			return u.Why
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// This file finds the mounts within host data through which containers write other files than a copy reads. The engine
+// This file finds the mounts within host data through which containers use other files than a copy reads. The engine
 // follows the links in a mount's source, and a copy must not: a container may have made them, so that a recovery would
 // write wherever it likes.
 

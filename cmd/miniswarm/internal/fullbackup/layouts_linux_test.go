@@ -15,6 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/testkit/need"
 	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
+	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 )
 
 // The layout test deploys generated mounts, and then backs them up, restores them and moves them with the real code. A
@@ -104,7 +105,7 @@ func TestWrittenFilesComeBackInRareLayouts(t *testing.T) {
 		"a nested link that names this machine's disk": {forms: map[string]form{data: linkToDisk, db: resolvedLinkBeside},
 			services: []layoutService{app, database}},
 		"a nested link that is only read": {forms: map[string]form{db: linkToDisk},
-			services: []layoutService{app, service("shop", "db", layoutMount{path: db, readOnly: true})}, isWhole: true},
+			services: []layoutService{app, service("shop", "db", layoutMount{path: db, readOnly: true})}},
 		"a nested link that is excluded": {forms: map[string]form{db: linkToDisk},
 			services: []layoutService{app, service("shop", "db", layoutMount{path: db, excluded: true})}, isWhole: true},
 		"a disk within a mount": {forms: map[string]form{db: disk}, services: []layoutService{app}, isWhole: true},
@@ -176,6 +177,13 @@ func playLayout(t *testing.T, l layout, random *rand.Rand) (outcomes []string) {
 	}
 	for _, w := range written {
 		checkIsBack(t, "the move", c.machineOf(w.service), w, notes)
+	}
+	for s := range c.Snapshot().Services() {
+		for _, path := range bindsource.Needed(c.Snapshot(), s, &s.Spec.TaskTemplate) {
+			if !c.machineOf(s.ID).has(path) {
+				t.Errorf("after the move, %s cannot start without %s", s.ID, path)
+			}
+		}
 	}
 	return outcomes
 }
