@@ -165,7 +165,7 @@ func (c *layoutCluster) settle() {
 	}
 }
 
-// advance brings a task to its desired state. A container starts even without the source of a mount, so that the test
+// advance brings a task to its desired state. It counts as running even without the source of a mount, so that the test
 // finds what it lacks.
 func (c *layoutCluster) advance(t *cluster.Task) {
 	m, state := c.machines[t.NodeID], swarm.TaskStateShutdown
@@ -186,6 +186,9 @@ func (c *layoutCluster) start(m *machine, t *cluster.Task) {
 	labels := map[string]string{docker.LabelTaskID: t.ID, docker.LabelServiceName: t.ServiceID}
 	started := container.Summary{ID: t.ID, State: container.StateExited, Labels: labels}
 	for _, spec := range t.Spec.ContainerSpec.Mounts {
+		if spec.Type == mount.TypeBind && !m.has(spec.Source) {
+			return // the engine creates no such container
+		}
 		point := container.MountPoint{Type: spec.Type, Source: spec.Source, Destination: spec.Target, RW: !spec.ReadOnly}
 		if _, _, err := m.provide(spec); err == nil && spec.Type == mount.TypeVolume {
 			point.Name, point.Source = spec.Source, m.engine.allVolumes()[spec.Source].Mountpoint
