@@ -68,5 +68,6 @@ services:
 
 	on("vm1", "echo edit >data/a; echo edit >made/b")
 	c.exits(t, 0, deploy, "NOT deployed (a)", "NOT deployed (b)")
-	c.exits(t, 0, "node update --availability active vm1", "p_site stays on vm2")
+	expectNone(t, c.exits(t, 0, "node update --availability active vm1"), "p_site")
+	expectHosts("site", 3, "vm2:3")
 }
