@@ -56,7 +56,7 @@ volumes: {rows: {}}`, c.witness))
 	run("vm1", "miniswarm init --advertise-addr eth0; mkdir -p /etc/shop/data; cp "+compose+" /etc/shop")
 	c.waitAllReady(t)
 	run("vm1", `echo order 1 >data/orders; echo state 1 >state.json; echo app 1 >app.conf; echo proxy 1 >proxy.conf
-		`+deploy, "/data: host path /etc/shop/data, stays on vm1, in backups")
+		`+deploy, "./data is volume shop_etc-shop-data-", "which is in backups")
 	run("vm1", "echo row 1 >$(docker volume inspect -f '{{.Mountpoint}}' shop_rows)/row")
 
 	t.Log("An edited file is named until it is loaded.")
