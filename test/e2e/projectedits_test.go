@@ -140,7 +140,7 @@ func TestARepairedFileIsReportedAsDeployed(t *testing.T) {
     image: `+c.witness+`:1
     `+key+`
     volumes: ["./settings.php:/settings.php"]
-    deploy: {placement: {constraints: [node.hostname==vm2]}, update_config: {monitor: 1ms}}
+    deploy: {placement: {constraints: [node.hostname==vm2]}}
 `, code, "repair")
 	}
 	const read = "service exec repair_web.1 /witness file /settings.php"
