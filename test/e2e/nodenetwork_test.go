@@ -109,7 +109,7 @@ get blog_web db ours; get blog_web sql ours; get blog_worker db ours; get blog_w
 	on("vm1", "docker network rm a.edge") // the engine's files are not on that disk
 	report := on("vm1", "miniswarm recover --all --advertise-addr eth0 --from backup --key-file key")
 	expectParts(t, report, "blog_solo: it starts when this node has the bridge network a.edge",
-		"run 'docker network create a.edge'")
+		"run 'docker network create --subnet SUBNET a.edge'")
 	expectNone(t, report, "cannot tell", "import its data", "constraint node.id")
 	c.waitForOutput(t, "vm1", "service ps --no-trunc blog_solo", "run 'docker network create a.edge' there")
 	on("vm1", create)
