@@ -69,5 +69,5 @@ services:
 	on("vm1", "echo edit >data/a; echo edit >made/b")
 	c.exits(t, 0, deploy, "NOT deployed (a)", "NOT deployed (b)")
 	expectNone(t, c.exits(t, 0, "node update --availability active vm1"), "p_site")
-	expectHosts("site", 3, "vm2:3")
+	expectHosts("site", 2, "vm2:2")
 }
