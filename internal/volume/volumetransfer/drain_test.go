@@ -40,7 +40,8 @@ func TestDrainMovesTheRest(t *testing.T) {
 		w.do(func() { w.machines["c"].free, w.machines["c"].directoryFree = 0, volumeSize })
 		w.expectRefusal("too old to transfer the directory /srv/app")(w.leader().Copy(ctx, "dir", request{Node: "c"}))
 		source := volumecopy.HostMount{Source: "/srv/app", NonRecursive: true}
-		w.do(func() { w.machines["a"].directory.Uncopied = []volumecopy.UncopiedMount{{HostMount: source, Why: "a disk"}} })
+		hidden := []volumecopy.UncopiedMount{{HostMount: source, Why: "a disk"}}
+		w.do(func() { w.machines["a"].directory.Uncopied = hidden })
 		w.expectRefusal("in service sync: a disk")(w.leader().MoveAll(ctx, "a", false))
 		w.do(func() { w.machines["a"].directory.Uncopied = nil })
 		w.succeed(w.leader().MoveAll(ctx, "a", false))
