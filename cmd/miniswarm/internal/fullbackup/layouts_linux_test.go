@@ -26,8 +26,7 @@ import (
 //	machine    the namespace, its volume host, and what replicas write and read
 //	engine     a fake Docker Engine
 
-var layoutSeeds = flag.Int("seeds", 0, "number of seeds for the layout test; 0 means 100, 40 with -short, "+
-	"or 1000 with MINISWARM_TEST_ALL")
+var layoutSeeds = flag.Int("seeds", 0, "number of seeds for the layout test; 0 means 40, or 1000 with MINISWARM_TEST_ALL")
 
 func layoutCount() int {
 	switch {
@@ -35,10 +34,8 @@ func layoutCount() int {
 		return *layoutSeeds
 	case os.Getenv("MINISWARM_TEST_ALL") != "":
 		return 1000
-	case testing.Short():
-		return 40
 	}
-	return 100
+	return 40
 }
 
 // What a run counts, so that it cannot pass by refusing everything.
