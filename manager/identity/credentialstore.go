@@ -73,29 +73,60 @@ func (s *Store) Current() *Credentials { return s.current.Load() }
 // Load reads the credentials from disk and makes them current. It returns an error that matches [ErrNotJoined] if there
 // are none, and [ErrExpired] if the certificate has expired. Other errors name the faulty file.
 //
-// If a Save was interrupted after all new files were written, Load completes it.
+// If a Save was interrupted after all new files were written, Load completes it. So a directory must have only one
+// Store: a second one would take a Save in progress for an interrupted one.
 func (s *Store) Load() (*Credentials, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	live, err := s.read(false)
-	if errors.Is(err, ErrNotJoined) {
-		return nil, fmt.Errorf("%w in %s"+hintRestore, err, s.dir)
-	}
+	live, staged, err := s.readComplete()
 	if err != nil {
-		var completed error
-		if live, completed = s.read(true); completed != nil {
-			return nil, fmt.Errorf("cannot load this node's certificate from %s: %w", s.dir, err)
-		}
+		return nil, err
+	}
+	if staged {
 		if err := s.publish(); err != nil {
 			return nil, fmt.Errorf("cannot complete an interrupted certificate renewal in %s: %w", s.dir, err)
 		}
 	}
 	s.unstage() // an interrupted Save may have left some of the new files
 	if err := s.checkTime(live); err != nil {
-		return nil, fmt.Errorf("cannot load this node's certificate from %s: %w", s.dir, err)
+		return nil, s.loadError(err)
 	}
 	s.current.Store(live)
 	return live, nil
+}
+
+// Peek returns what [Store.Load] would, but changes neither the disk nor the current credentials.
+func (s *Store) Peek() (*Credentials, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c, _, err := s.readComplete()
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkTime(c); err != nil {
+		return nil, s.loadError(err)
+	}
+	return c, nil
+}
+
+// readComplete reads the one complete set of files. staged is true if it has files that a Save has not renamed yet.
+func (s *Store) readComplete() (c *Credentials, staged bool, err error) {
+	c, err = s.read(false)
+	switch {
+	case err == nil:
+		return c, false, nil
+	case errors.Is(err, ErrNotJoined):
+		return nil, false, fmt.Errorf("%w in %s"+hintRestore, err, s.dir)
+	}
+	c, stagedErr := s.read(true)
+	if stagedErr != nil {
+		return nil, false, s.loadError(err)
+	}
+	return c, true, nil
+}
+
+func (s *Store) loadError(err error) error {
+	return fmt.Errorf("cannot load this node's certificate from %s: %w", s.dir, err)
 }
 
 // checkTime returns why Load refuses c at the current time.

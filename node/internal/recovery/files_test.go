@@ -31,7 +31,7 @@ func must(t *testing.T, err error) {
 func newMachine(t *testing.T, dir string) *Machine {
 	t.Helper()
 	keys := datakeys.New(dir)
-	credentials, err := identity.NewStore(identity.StoreConfig{Dir: dir, Sealer: keys})
+	credentials, err := identity.NewStore(identity.StoreConfig{Dir: dir, Sealer: keys, AllowExpired: true})
 	must(t, err)
 	return &Machine{
 		StateDir:    dir,

@@ -56,15 +56,11 @@ func (m *Machine) readLocalState(req backup.RecoverRequest, fromBackup bool) (*l
 	} else {
 		r.hasKeys = m.Keys.Loaded() // the file is written again
 	}
-	store, err := identity.NewStore(
-		identity.StoreConfig{Dir: m.StateDir, Now: m.Now, AllowExpired: true, Sealer: m.Keys})
-	if err != nil {
+	// The node may still run, and renew its certificate meanwhile.
+	if r.credentials, err = m.Credentials.Peek(); errors.Is(err, identity.ErrClockBehind) && !fromBackup {
 		return nil, err
 	}
-	if r.credentials, err = store.Load(); errors.Is(err, identity.ErrClockBehind) && !fromBackup {
-		return nil, err
-	}
-	r.id, _ = store.Identity() // without a certificate, ownNodeID looks elsewhere
+	r.id, _ = m.Credentials.Identity() // without a certificate, ownNodeID looks elsewhere
 	return r, nil
 }
 
