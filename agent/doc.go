@@ -12,7 +12,7 @@
 //   - nodestate.go has this node's object and networks, secrets.go the secrets and configs of its tasks. Secrets are
 //     kept in memory only, and on a tmpfs as files for containers.
 //   - worker.go keeps one runner for each task. A runner (runner.go) is a goroutine that moves its task one step at a
-//     time. A pure function chooses the step (step.go; swarm-semantics.md, 2.3), and a docker.Controller performs it.
+//     time. A pure function chooses the step (taskstep; swarm-semantics.md, 2.3), and a docker.Controller performs it.
 //   - unhealthy.go takes a container that fails its health check out of the routes before it is stopped.
 //   - revived.go kills a container that was started again after its task had ended.
 //   - statusreport.go keeps the latest status of every task until the leader has stored it.

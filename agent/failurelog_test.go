@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/taskstep"
 )
 
 func TestRepeatedFailuresAreCounted(t *testing.T) {
@@ -51,7 +52,7 @@ func TestFailedStopIsLoggedOnce(t *testing.T) {
 	log := slog.New(slog.NewTextHandler(&text, nil))
 	r := newRunner(&cluster.Task{}, swarm.TaskStatus{State: swarm.TaskStateRunning}, unstoppable{}, log, nil)
 	for range 10 {
-		r.take(t.Context(), stepStop)
+		r.take(t.Context(), taskstep.Stop)
 	}
 	if n := strings.Count(text.String(), "cannot stop container"); n != 1 {
 		t.Errorf("%d lines:\n%s", n, &text)

@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/service/taskstep"
 	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
 	"github.com/miniswarm/miniswarm/internal/volume/volumehost"
 )
@@ -43,7 +44,7 @@ type controller interface {
 	Status() (swarm.ContainerStatus, swarm.PortStatus)
 }
 
-// runner moves one task towards its desired state: it repeatedly asks nextStep (step.go) for the next step, has the
+// runner moves one task towards its desired state: it repeatedly asks taskstep.Next for the next step, has the
 // controller perform it, and reports the new status. run is its goroutine. The other methods may be called from any
 // goroutine.
 type runner struct {
@@ -186,12 +187,12 @@ func (r *runner) run(ctx context.Context) (containerRemoved bool) {
 	pauses := retry.Pauses{Min: minRetry, Max: maxRetry}
 	for ctx.Err() == nil {
 		r.mu.Lock()
-		removed, s := r.removed, nextStep(r.status.State, r.task.DesiredState)
+		removed, s := r.removed, taskstep.Next(r.status.State, r.task.DesiredState)
 		r.mu.Unlock()
 		if removed {
 			return r.removeContainer(ctx)
 		}
-		if s == stepNone {
+		if s == taskstep.None {
 			if r.ctl != nil {
 				r.retry(ctx, "stop", r.ctl.ConfirmStop)
 			}
@@ -215,7 +216,7 @@ func (r *runner) run(ctx context.Context) (containerRemoved bool) {
 }
 
 // take performs one step and records its result. It returns false if the step must be retried after a pause.
-func (r *runner) take(ctx context.Context, s step) bool {
+func (r *runner) take(ctx context.Context, s taskstep.Step) bool {
 	err := r.perform(ctx, s)
 	switch {
 	case err == nil:
@@ -225,7 +226,7 @@ func (r *runner) take(ctx context.Context, s step) bool {
 	case retryable(err):
 		r.showError(err)
 		return false
-	case s == stepStop:
+	case s == taskstep.Stop:
 		if log, _ := r.cannotStop.Failed(time.Now(), err.Error()); log {
 			r.log.Error("cannot stop container, retrying", "err", err,
 				"todo", "if this persists, read the engine's log: 'journalctl -u docker'")
@@ -241,20 +242,20 @@ func (r *runner) take(ctx context.Context, s step) bool {
 }
 
 // recordSuccess sets the task's status after a step that has returned no error.
-func (r *runner) recordSuccess(ctx context.Context, s step) {
+func (r *runner) recordSuccess(ctx context.Context, s taskstep.Step) {
 	c := r.container()
 	if c == nil {
-		r.advance(s.done())
+		r.advance(s.Done())
 		return
 	}
-	if s == stepStart && c.HasExited() {
-		s = stepWait // if the task counted as running for a moment, an update would stop an old replica
+	if s == taskstep.Start && c.HasExited() {
+		s = taskstep.Wait // if the task counted as running for a moment, an update would stop an old replica
 	}
-	state, message := s.done()
+	state, message := s.Done()
 	switch {
-	case s == stepStop && c.Overdue() != nil:
+	case s == taskstep.Stop && c.Overdue() != nil:
 		r.fail(c.Overdue()) // later deployments must know that this version has failed
-	case s == stepWait && c.FinishedInit(ctx):
+	case s == taskstep.Wait && c.FinishedInit(ctx):
 		r.update(func(st *swarm.TaskStatus) {
 			st.State, st.Message, st.Err = state, statuscode.InitFinished.Text(), ""
 			r.cause = cluster.CauseInitFinished
@@ -276,8 +277,8 @@ func retryable(err error) bool {
 
 // ensureStopped stops the container of a task whose step has failed with err, because the task will be replaced: an
 // engine that cannot describe a container has not stopped it. It returns false if ctx ended first.
-func (r *runner) ensureStopped(ctx context.Context, s step, err error) bool {
-	mayHaveStarted := s == stepStart || s == stepWait
+func (r *runner) ensureStopped(ctx context.Context, s taskstep.Step, err error) bool {
+	mayHaveStarted := s == taskstep.Start || s == taskstep.Wait
 	if _, exited := errors.AsType[*docker.ExitError](err); exited || !mayHaveStarted {
 		return true
 	}
@@ -285,11 +286,11 @@ func (r *runner) ensureStopped(ctx context.Context, s step, err error) bool {
 }
 
 // perform does the work of a step. A change of the desired state interrupts all steps except stopping.
-func (r *runner) perform(ctx context.Context, s step) error {
-	if s == stepAccept || s == stepToPreparing || s == stepToStarting {
+func (r *runner) perform(ctx context.Context, s taskstep.Step) error {
+	if s == taskstep.Accept || s == taskstep.ToPreparing || s == taskstep.ToStarting {
 		return nil
 	}
-	if s == stepStop {
+	if s == taskstep.Stop {
 		if r.ctl == nil {
 			return nil
 		}
@@ -299,7 +300,7 @@ func (r *runner) perform(ctx context.Context, s step) error {
 	defer cancel(nil)
 	r.mu.Lock()
 	// The desired state may have changed since the step was chosen.
-	outdated := r.removed || nextStep(r.status.State, r.task.DesiredState) != s
+	outdated := r.removed || taskstep.Next(r.status.State, r.task.DesiredState) != s
 	r.interrupt = cancel
 	r.mu.Unlock()
 	defer func() {
@@ -312,13 +313,13 @@ func (r *runner) perform(ctx context.Context, s step) error {
 	}
 	var err error
 	switch s {
-	case stepPrepare:
+	case taskstep.Prepare:
 		err = r.ctl.Prepare(ctx)
-	case stepStart:
+	case taskstep.Start:
 		if err = r.awaitConfirmation(ctx); err == nil {
 			err = r.ctl.Start(ctx)
 		}
-	case stepWait:
+	case taskstep.Wait:
 		err = r.ctl.Wait(ctx)
 	}
 	if err != nil && errors.Is(context.Cause(ctx), errDesiredChanged) {
@@ -346,7 +347,7 @@ func (r *runner) advance(state swarm.TaskState, message string) {
 // fail ends the task. The status keeps the message of the last state that the task reached, as in Swarm.
 func (r *runner) fail(err error) {
 	r.update(func(st *swarm.TaskStatus) {
-		st.State, st.Err, r.cause = stateAfterFailure(st.State), err.Error(), docker.CauseOf(err)
+		st.State, st.Err, r.cause = taskstep.StateAfterFailure(st.State), err.Error(), docker.CauseOf(err)
 		if _, exited := errors.AsType[*docker.ExitError](err); exited && r.task.OneOff != nil {
 			r.cause = cluster.CauseExited
 		}

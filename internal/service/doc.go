@@ -23,5 +23,5 @@
 //
 // members recognizes the services of a replicated store, which orchestrator/members.go updates one at a time.
 //
-// oneoff has the tasks of "service run", which are not replicas.
+// oneoff has the tasks of "service run", which are not replicas. taskstep chooses the agent's next step for any task.
 package service
