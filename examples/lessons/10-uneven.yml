@@ -24,9 +24,9 @@ questions:
     expect: 4, 4, 4, 1, 1, 1, 5
     explanation: >-
       Swarm ranks the nodes once for all eight tasks: node4 to node7, and then the old ones. It stays with a node until
-      the next in that order is better, and does not look back. node4 gets one task, and now node5 is better; so it
-      goes on to node7. But after node7 comes node1 with four, so node7 keeps getting tasks. That saves ranking again
-      for each task, and does no harm while the nodes are nearly equal.
+      the next in that order is better, and does not look back. node4 gets one task, and now node5 is better; so it goes
+      on to node7. But after node7 comes node1 with four, so node7 keeps getting tasks. The details of `web.20` rank the
+      nodes again, so its node has only rank 4 there. In Docker Swarm, chance decides which new node gets the five.
   - at: 40s
     answer_at: 55s
     ask: >-
@@ -39,6 +39,7 @@ questions:
     explanation: >-
       A single task always goes to the node that ranks first. So scaling in steps of one would have been even. The five
       on node7 stay there until you run `miniswarm rebalance`, and its loss would cost five replicas instead of two.
+      Docker Swarm picks any of node4 to node6, and has no `rebalance`.
   - at: 60s
     answer_at: 75s
     ask: >-
@@ -51,4 +52,5 @@ questions:
     expect: 4, 4, 4, 2, 2, 2, 2
     explanation: >-
       Each task goes to the node that has the fewest of `api` at that moment. The old nodes keep their four, because no
-      strategy moves a running task. Docker Swarm has only the first rule, so `spread` stays the default.
+      strategy moves a running task. Docker Swarm has only the first rule, `spread`, so it would fill the new nodes
+      unevenly again.

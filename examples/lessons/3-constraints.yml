@@ -62,4 +62,5 @@ questions:
     expect: "3"
     explanation: >-
       A constraint must hold for as long as a task runs. The tasks on node3 are stopped and replaced on the only node
-      that is left. A change of labels can restart a database, so preview it first.
+      that is left. A change of labels can restart a database, so preview it first. Docker Swarm moves the replicas too,
+      but has no preview.

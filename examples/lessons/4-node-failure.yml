@@ -27,7 +27,8 @@ questions:
     expect: "2"
     explanation: >-
       A dead machine cannot report its death. The leader only notices that heartbeats are missing, and waits three
-      seconds in case the network is slow. Until then, the tasks of the unreachable node count as running.
+      seconds in case the network is slow. Until then, the tasks of the unreachable node count as running. Docker Swarm
+      waits about 15 seconds, and 5 more before it starts replacements.
   - at: 12500ms
     answer_at: 35s
     ask: >-
@@ -52,8 +53,9 @@ questions:
     expect: "0"
     explanation: >-
       `web` has its six replicas, so there is nothing to repair. Only `monitor` returns. A machine that keeps failing
-      therefore does not disturb the service each time, but the cluster stays uneven until `miniswarm rebalance`.
-      Had node3 only lost its network, each replica whose replacement was not ready yet would have stayed.
+      therefore does not disturb the service each time, but the cluster stays uneven until `miniswarm rebalance`. Had
+      node3 only lost its network, each replica whose replacement was not ready yet would have stayed. Docker Swarm
+      stops those replicas, and has no `rebalance`.
   - at: 60s
     answer_at: 110s
     ask: >-
@@ -64,6 +66,6 @@ questions:
     running: web
     expect: "4"
     explanation: >-
-      A leader that hears nobody suspects its own network, so this time it waits 30 seconds. Replacements must pass the
-      same filters as all tasks, and the 8 GiB of node1 hold four replicas. A cluster can only repair itself as far as
-      the remaining nodes have room.
+      A leader that hears nobody suspects its own network, so this time it waits 30 seconds. Docker Swarm waits its
+      usual 15. Replacements must pass the same filters as all tasks, and the 8 GiB of node1 hold four replicas. A
+      cluster can only repair itself as far as the remaining nodes have room.

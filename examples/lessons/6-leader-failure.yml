@@ -46,7 +46,8 @@ questions:
     expect: completed
     explanation: >-
       The other two managers are a majority and elect a leader. It needs nothing from the old one: the log says which
-      image is wanted and which tasks have it. The timeline shows the election, and where the log of node1 ends.
+      image is wanted and which tasks have it. The timeline shows the election, and where the log of node1 ends. An
+      election takes 1 to 2 seconds; in Docker Swarm, 10 to 20.
   - at: 80s
     answer_at: 95s
     ask: >-
@@ -58,7 +59,8 @@ questions:
     expect: nobody
     explanation: >-
       One of three is not a majority, so quorum is lost. node2 cannot tell whether the others are dead or are deciding
-      without it, so it steps down. The containers keep running, because they need no leader for that.
+      without it, so it steps down. In Docker Swarm, that takes 10 to 20 seconds. The containers keep running, because
+      they need no leader for that.
   - at: 100s
     answer_at: 125s
     ask: >-
@@ -71,7 +73,7 @@ questions:
     expect: "4"
     explanation: >-
       Existing tasks keep running, but nothing is repaired. Even marking node6 as down would be an entry in the log, so
-      the map still shows the last state that a majority agreed on.
+      the map still shows the last state that a majority agreed on. In Docker Swarm, even `docker service ls` fails now.
   - at: 130s
     answer_at: 190s
     ask: >-
@@ -83,5 +85,6 @@ questions:
     image: "web:2"
     expect: "6"
     explanation: >-
-      Two managers are a majority again. Only the one with the newer log can win the election, so nothing is
-      forgotten. node1 catches up, and the leader replaces the replicas of node6.
+      Two managers are a majority again. Only the one with the newer log can win the election, so nothing is forgotten.
+      node1 catches up, and the leader replaces the replicas of node6. In Docker Swarm, a new leader first waits about
+      30 seconds for node6.

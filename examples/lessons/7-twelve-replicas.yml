@@ -77,9 +77,10 @@ questions:
     answered: primes
     expect: 900..1500
     explanation: >-
-      No faster again, for the other reason: the machines are the limit. The requests alone look the same in both
-      cases, a flat line. What differs is that the cores are saturated and responses are slow, so the diagnosis is
-      `nodes-full`. `miniswarm service stats` shows it for a real service.
+      No faster again, for the other reason: the machines are the limit. The requests alone look the same in both cases,
+      a flat line. What differs is that the cores are saturated and responses are slow, so the diagnosis is
+      `nodes-full`. `miniswarm service stats` shows it for a real service. Docker Swarm has no diagnosis: you run
+      `docker stats` on each node.
   - at: 5m
     answer_at: 7m
     ask: >-
@@ -91,4 +92,5 @@ questions:
     expect: 1500..2100
     explanation: >-
       Twelve cores could serve 2,400, and the users send 2,000. So they are the limit again, which is how it should be.
-      Before you add replicas or machines, find the bottleneck.
+      Before you add replicas or machines, find the bottleneck. Docker Swarm has no rebalance: the new machines stay
+      empty until you run `docker service update --force`.

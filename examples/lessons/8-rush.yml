@@ -40,8 +40,9 @@ questions:
     expect: 5..9
     explanation: >-
       600 requests need three cores, or six replicas at half a core each. The autoscaler sees only what replicas use,
-      and a saturated one hides the remaining demand. That is why the target is half of what a replica can do: the
-      other half absorbs the spike until new replicas are running.
+      and a saturated one hides the remaining demand. That is why the target is half of what a replica can do: the other
+      half absorbs the spike until new replicas are running. Docker Swarm has no autoscaler: it would keep two replicas
+      throughout this lesson.
   - at: 2m
     answer_at: 175s
     ask: >-
@@ -80,7 +81,8 @@ questions:
     expect: ..49
     explanation: >-
       It stops as soon as the machines are full, and says so, although requests fail. Another replica would only take
-      CPU time from the others. The autoscaler adds replicas, not machines: you have to add those yourself.
+      CPU time from the others. The autoscaler adds replicas, not machines: you have to add those yourself. In Docker
+      Swarm, you add the replicas yourself too.
   - at: 7m
     answer_at: 14m
     ask: >-

@@ -34,9 +34,9 @@ questions:
     where: db.1
     expect: nowhere
     explanation: >-
-      The replicas of `web` are replaced within seconds, because one node is as good as another for them. On node3,
-      `db` would start with an empty database, look healthy, and take orders that the real one never sees. So it waits
-      for its data.
+      The replicas of `web` are replaced within seconds, because one node is as good as another for them. On node3, `db`
+      would start with an empty database, look healthy, and take orders that the real one never sees. So it waits for
+      its data. Docker Swarm does not wait: it starts `db` on node3 with an empty volume.
   - at: 60s
     answer_at: 80s
     ask: >-
@@ -47,8 +47,8 @@ questions:
     where: db.1
     expect: node2
     explanation: >-
-      Waiting has cost a minute and no data. Most failures end like this one, and the leader cannot tell them from
-      those that last.
+      Waiting has cost a minute and no data. Most failures end like this one, and the leader cannot tell them from those
+      that last. In Docker Swarm, `db` stays on node3, without the data of node2.
   - at: 90s
     answer_at: 45m
     ask: >-
@@ -60,9 +60,9 @@ questions:
     where: db.1
     expect: nowhere
     explanation: >-
-      The copy is from minute 30. Failing over to it loses ten minutes of writes, and waiting means downtime until
-      node2 is back. Which is worse depends on the data and on what has happened to the machine. The cluster knows
-      neither, so it leaves that to you.
+      The copy is from minute 30. Failing over to it loses ten minutes of writes, and waiting means downtime until node2
+      is back. Which is worse depends on the data and on what has happened to the machine. The cluster knows neither, so
+      it leaves that to you. Docker Swarm has no standby copies.
   - at: 50m
     answer_at: 51m
     ask: >-
@@ -74,7 +74,8 @@ questions:
     expect: node3
     explanation: >-
       The copy becomes the volume, and the replica follows its data. The schedule determined the data loss, and your
-      reaction time the downtime. The copy is used up now, so make a new one on another node.
+      reaction time the downtime. The copy is used up now, so make a new one on another node. Docker Swarm cannot move a
+      local volume: you restore your own backup.
   - at: 55m
     answer_at: 56m
     ask: >-
@@ -88,3 +89,4 @@ questions:
     explanation: >-
       Your decision stands: the data on node2 is marked as outdated, and no replica starts with it, so two databases
       never diverge. It is not deleted: the "Volumes" tab lists it, and you can export it to look for the lost writes.
+      Docker Swarm does not track this: a replica uses whichever `data` its node has.
