@@ -21,5 +21,5 @@
 // frames (writer.go, reader.go), and checks that this program decides as the leader did (replay.go).
 //
 // Package ui shows the same worlds and recordings in a browser. Package challenge has the workloads on which it grades
-// a student's strategy.
+// a student's strategy. Package walkthrough has the lessons that follow one command or request step by step.
 package study
