@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -30,6 +32,9 @@ type taskRow struct {
 	NodeID string `json:"nodeID"`
 	Status string `json:"status"`
 	Error  string `json:"error"`
+	// Observed is the state that the task's node has reported, and Desired the one that the leader has set.
+	Observed swarm.TaskState `json:"observed"`
+	Desired  swarm.TaskState `json:"desired"`
 }
 
 type taskDetails struct {
@@ -45,6 +50,9 @@ type taskDetails struct {
 	Rejected       []scheduler.Rejection  `json:"rejected,omitempty"`
 	Candidates     []scheduler.NodeResult `json:"candidates,omitempty"`
 	MoreCandidates int                    `json:"moreCandidates"`
+	// Walk is set if the task's node does not rank first because the task was placed with others. It has the first of
+	// the nodes that they went to, in the order of the ranking that served them all.
+	Walk []scheduler.Choice `json:"walk,omitempty"`
 }
 
 type nodeDetails struct {
@@ -60,7 +68,10 @@ type match struct {
 }
 
 func (m *moment) taskRow(t *cluster.Task) taskRow {
-	row := taskRow{taskView: m.taskView(t), Status: string(t.Status.State), Error: t.Status.Err}
+	row := taskRow{
+		taskView: m.taskView(t), Status: string(t.Status.State), Error: t.Status.Err,
+		Observed: t.Status.State, Desired: t.DesiredState,
+	}
 	if t.NodeID != "" && row.State != "waiting" {
 		row.Node, row.NodeID = simulate.NodeName(m.snap, t.NodeID), t.NodeID
 	}
@@ -76,13 +87,20 @@ func (m *moment) taskDetails(id, nodeFilter string) any {
 	if t == nil {
 		return absent
 	}
-	d := taskDetails{Kind: "task", Task: m.taskRow(t), ServiceName: t.ServiceAnnotations.Name, PlacedAt: m.placedAt(id)}
+	placedAt, batch := m.placementOf(id)
+	d := taskDetails{Kind: "task", Task: m.taskRow(t), ServiceName: t.ServiceAnnotations.Name, PlacedAt: placedAt}
 	why, err := simulate.Why(m.frames, id)
 	if err != nil {
 		d.Answer = err.Error()
 		return d
 	}
 	d.Answer, d.Second, d.Nodes, d.Rejected = why.Summary, why.SecondID, why.Decision.Nodes, why.Decision.Rejected
+	if simulate.Waiting(t) && t.Status.Err == "" {
+		d.Answer = why.Task + " is new, and the scheduler has not placed it yet."
+	}
+	if batch != nil && ranksBehind(why) {
+		d.Walk, d.Second = batch.Winners, ""
+	}
 	switch {
 	case !why.AsDecided && d.Task.NodeID != "":
 		d.Note = "The task was placed before the timeline begins. The numbers below show how the nodes " +
@@ -106,16 +124,27 @@ func (m *moment) taskDetails(id, nodeFilter string) any {
 	return d
 }
 
-// placedAt returns the step that gave a task its node, -1 if there is none.
-func (m *moment) placedAt(id string) int {
-	for i := len(m.frames) - 1; i >= 0; i-- {
+// ranksBehind reports whether another node ranked first, although no placement preference has divided the nodes.
+func ranksBehind(why simulate.Explanation) bool {
+	isBehind := func(row scheduler.NodeResult) bool { return row.NodeID == why.NodeID && row.Rank > 1 }
+	return len(why.Decision.Spread) == 0 && slices.ContainsFunc(why.Decision.Table, isBehind)
+}
+
+// placementOf returns the step that gave a task its node, -1 if there is none. batch is that decision, if it was about
+// several tasks.
+func (m *moment) placementOf(id string) (step int, batch *scheduler.Decision) {
+	for i := range m.frames {
 		for _, d := range m.frames[i].Decisions {
-			if d.Kind == orchestrator.Place && slices.Contains(d.Tasks, id) {
-				return m.number - (len(m.frames) - 1 - i)
+			if d.Kind != orchestrator.Place || !slices.Contains(d.Tasks, id) {
+				continue
 			}
+			if d.Placement != nil && d.Placement.Wanted > 1 {
+				batch = d.Placement
+			}
+			return m.number - (len(m.frames) - 1 - i), batch
 		}
 	}
-	return -1
+	return -1, nil
 }
 
 func (m *moment) nodeDetails(id string) any {

@@ -34,9 +34,10 @@ func must(t testing.TB, err error) {
 	}
 }
 
+// runLessons returns the numbered lessons.
 func runLessons(t testing.TB) (all []*lesson) {
 	t.Helper()
-	files, err := listLessons()
+	files, err := listScenarios()
 	must(t, err)
 	for _, file := range files {
 		l, err := file.run()

@@ -14,24 +14,32 @@ import (
 
 	"github.com/miniswarm/miniswarm/examples/lessons"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
+	"github.com/miniswarm/miniswarm/internal/study/walkthrough"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// This file loads the lessons: scenarios that ask the user to predict what the cluster will do. Each is a YAML file in
-// examples/lessons that runs on a simulated cluster (a world). Its steps, or frames, are stored in a source, the
-// timeline that the page shows.
+// This file loads the lessons. A walkthrough explains each of its steps. The numbered lessons ask the user to predict
+// what the cluster will do: each is a scenario file in examples/lessons that runs on a simulated cluster (a world). A
+// lesson's steps, or frames, are stored in a source, the timeline that the page shows.
 
 type lessonInfo struct {
 	ID      string `json:"id"`
 	Title   string `json:"title"`
 	Summary string `json:"summary"`
+	// Number is 0 for a walkthrough.
+	Number int `json:"number"`
 }
 
-// lesson is a scenario that has been run to its end. The page reveals it question by question.
+// lesson has been run to its end. The page reveals it question by question, or step by step.
 type lesson struct {
 	lessonInfo
 	Exercise string       `json:"exercise"`
-	Parts    []lessonPart `json:"parts"`
+	Parts    []lessonPart `json:"parts,omitempty"`
+	// Steps is set in a walkthrough, and has an element for each step of the source.
+	Steps []walkthrough.Step `json:"steps,omitempty"`
+	// UsesElections and UsesVolumes say which panels the lesson needs.
+	UsesElections bool `json:"usesElections"`
+	UsesVolumes   bool `json:"usesVolumes"`
 
 	source *source
 }
@@ -56,6 +64,33 @@ type lessonFile struct {
 }
 
 func listLessons() ([]lessonFile, error) {
+	var all []lessonFile
+	for _, w := range walkthrough.All {
+		info := lessonInfo{ID: w.ID, Title: w.Title, Summary: w.Summary}
+		all = append(all, lessonFile{info, sync.OnceValues(func() (*lesson, error) { return loadWalkthrough(info, w) })})
+	}
+	scenarios, err := listScenarios()
+	return append(all, scenarios...), err
+}
+
+func newLesson(info lessonInfo) *lesson {
+	return &lesson{lessonInfo: info, source: newSource(sourceInfo{ID: info.ID, Kind: kindLesson, Title: info.Title})}
+}
+
+func loadWalkthrough(info lessonInfo, w walkthrough.Lesson) (*lesson, error) {
+	steps, err := w.Run()
+	if err != nil {
+		return nil, fmt.Errorf("cannot run the lesson %q: %w; this is a bug in miniswarm, please report it", w.ID, err)
+	}
+	l := newLesson(info)
+	l.Exercise, l.Steps = w.Exercise, steps
+	for _, step := range steps {
+		l.source.add(step.Frame)
+	}
+	return l, nil
+}
+
+func listScenarios() ([]lessonFile, error) {
 	files, err := lessons.Files.ReadDir(".")
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the lessons: %w; this is a bug in miniswarm, please report it", err)
@@ -76,9 +111,9 @@ func listLessons() ([]lessonFile, error) {
 			return nil, faulty(err)
 		}
 		summary, _, _ := strings.Cut(head.Description, "\n")
-		all[i].lessonInfo = lessonInfo{strings.TrimSuffix(file.Name(), ".yml"), head.Title, summary}
+		all[i].lessonInfo = lessonInfo{strings.TrimSuffix(file.Name(), ".yml"), head.Title, summary, i + 1}
 		all[i].run = sync.OnceValues(func() (*lesson, error) {
-			l, err := loadLesson(file.Name())
+			l, err := loadScenario(all[i].lessonInfo, file.Name(), text)
 			if err != nil {
 				return nil, faulty(err)
 			}
@@ -88,11 +123,7 @@ func listLessons() ([]lessonFile, error) {
 	return all, nil
 }
 
-func loadLesson(name string) (*lesson, error) {
-	text, err := lessons.Files.ReadFile(name)
-	if err != nil {
-		return nil, err
-	}
+func loadScenario(info lessonInfo, name string, text []byte) (*lesson, error) {
 	s, err := scenario.Parse(name, text)
 	if err != nil {
 		return nil, errors.Unwrap(err) // without the file's name, which the caller adds
@@ -101,9 +132,8 @@ func loadLesson(name string) (*lesson, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &lesson{lessonInfo: lessonInfo{ID: strings.TrimSuffix(name, ".yml"), Title: s.Title}}
-	l.Summary, l.Exercise, _ = strings.Cut(s.Description, "\n")
-	l.source = newSource(sourceInfo{ID: l.ID, Kind: kindLesson, Title: l.Title})
+	l := newLesson(info)
+	_, l.Exercise, _ = strings.Cut(s.Description, "\n")
 	last := l.source.add(world.Frame())
 	runUntil := func(elapsed time.Duration) int {
 		for frame := range world.Until(simulate.Start.Add(elapsed)) {
@@ -133,7 +163,9 @@ func loadLesson(name string) (*lesson, error) {
 			part.Show = selection{"service", loaded[0]}
 		}
 		l.Parts = append(l.Parts, part)
+		l.UsesElections = l.UsesElections || q.Leader
 	}
+	l.UsesVolumes = len(volumesOf(l.source.at(last).volumes(), nil).Volumes) > 0
 	return l, nil
 }
 

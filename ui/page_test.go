@@ -149,9 +149,10 @@ func TestPageTeachesAllLessons(t *testing.T) {
 			}
 			b.see(".explanation", reply)
 			if i == 1 {
-				b.see("#panel h3", "")
+				b.see("#panel :is(h2, h3)", "")
 				b.checkView("lesson" + l.ID)
 			}
+			b.checkLessonFits(fmt.Sprintf("%s-%d", l.ID, i+1), phone)
 		}
 	}
 	b.click("button", "Continue in a sandbox")

@@ -241,6 +241,39 @@ func TestLessonsAgreeWithTheScheduler(t *testing.T) {
 	}
 }
 
+func TestDetailsExplainAChoiceBelowRank1(t *testing.T) {
+	s := newServer(t, 1)
+	details := func(lesson string, step int, task string) taskDetails {
+		m := s.source(lesson).at(step)
+		return m.taskDetails(m.find(task)[0].ID, "").(taskDetails)
+	}
+	walkOf := func(d taskDetails) (walk []string) {
+		for _, n := range d.Walk {
+			walk = append(walk, fmt.Sprint(n.Hostname, " ", n.Tasks))
+		}
+		return walk
+	}
+	uneven := details("10-uneven", maxSteps, "web.20")
+	expectEqual(t, "the walk to web.20", walkOf(uneven), []string{"node4 1", "node5 1", "node6 1", "node7 5"})
+	expectEqual(t, "the node that is second to a lower rank", uneven.Second, "")
+	expectEqual(t, "the walk to a first rank", walkOf(details("10-uneven", maxSteps, "web.13")), nil)
+	expectEqual(t, "the walk to a single task", walkOf(details("10-uneven", maxSteps, "web.21")), nil)
+
+	placed := details("scale", maxSteps, "prime.7")
+	expectEqual(t, "the walk to prime.7", walkOf(placed), []string{"node2 3", "node3 3", "node1 2"})
+	expectEqual(t, "the step that placed it", placed.PlacedAt, 9)
+	expectEqual(t, "the answer before", details("scale", 8, "prime.7").Answer,
+		"prime.7 is new, and the scheduler has not placed it yet.")
+}
+
+func TestLinkRestoresACopyOfAWalkthrough(t *testing.T) {
+	s := newServer(t, 1)
+	src := s.source("scale").at(maxSteps).copyToSandbox()
+	changeAt(t, src, maxSteps, form{"kind": "scale", "service": "prime", "replicas": "5"})
+	expectEqual(t, "running tasks", src.at(maxSteps).clusterMap(nil).Totals.Running, 5)
+	expectRestored(t, src)
+}
+
 func TestRecording(t *testing.T) {
 	s := serve(t, Options{SandboxNodes: 5})
 	s.change(form{"kind": "fail", "node": "node1"})

@@ -94,13 +94,21 @@ func siteAgreesWithTheBinary(t *testing.T, dir string) {
 		expectEqual(t, path+" on the site", canonical(t, []byte(got)), canonical(t, want))
 	}
 	for _, l := range binary.lessons {
-		compare("lessons/"+l.ID, "", "parts")
+		content := "parts"
+		if l.Number == 0 {
+			content = "steps"
+		}
+		compare("lessons/"+l.ID, "", content)
 		compare("sources/"+l.ID+"/timeline", "after=-1&revision=-1", "steps")
 	}
 	b.click(".notice button", "First lesson")
-	first, err := binary.lessons[0].run()
-	must(t, err)
-	b.click(".choices button", first.Parts[0].Answer)
+	b.click("#lesson nav button", "Routing mesh")
+	b.see(".note", "Port 80 leads to")
+	b.wait("location.hash = 'request&step=1'; return true")
+	b.see("#request", "client → node4")
+	b.wait("return document.querySelectorAll('#way .line').length === 4")
+	b.wait("location.hash = '1-spread'; return true")
+	b.click(".choices button", runLessons(t)[0].Parts[0].Answer)
 	b.see(".explanation", "Correct.")
 	b.checkView("site-lesson")
 }

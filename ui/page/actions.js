@@ -3,7 +3,7 @@
 import { get, messageOf, post } from './api.js';
 import { byID } from './dom.js';
 import {
-  firstStep, isPresent, isSimulated, lastStep, reuseUnchanged, set, sourceState, state, stepAt,
+  firstStep, isPresent, isSimulated, lastStep, lessonStep, reuseUnchanged, set, sourceState, state, stepAt,
 } from './state.js';
 
 /** Ends the requests of the open source. */
@@ -61,10 +61,10 @@ export async function openSource(id, options = {}) {
       ? { id, kind: 'lesson', title: lesson.title, canChange: false }
       : catalog.sources.find(s => s.id === id) ?? catalog.sources[0];
     set({ ...sourceState(), catalog, source, lesson, step, tab: 'details', playing: source.kind === 'live' });
-    set({ ...begin });
+    set({ ...lesson?.steps && { step: Math.max(0, step) }, ...begin });
     replacesAddress = fromAddress;
     if (source.kind !== 'sandbox') writeAddress();
-    document.title = `${source.title} · miniswarm`;
+    document.title = `${source.title.replaceAll('`', '')} · miniswarm`;
     showMap();
     followTimeline(signal);
     if (source.kind === 'live') followPresent(signal);
@@ -207,8 +207,13 @@ export async function load() {
 /** @param {number} step */
 function show(step) {
   set({ step: Math.max(firstStep(), Math.min(lastStep(), step)) });
+  const walkthrough = lessonStep();
+  if (walkthrough) {
+    set({ sentTo: walkthrough.entry ? [walkthrough.entry] : [] });
+    history.replaceState(null, '', `#${state.source.id}&step=${state.step}`);
+  }
   if (state.prediction && !state.revealed && state.step === lastStep()) {
-    const selection = state.lesson?.parts[state.part].show;
+    const selection = state.lesson?.parts?.[state.part].show;
     set({ revealed: true });
     if (selection && selection !== state.selection) set({ tab: 'details', details: null, selection });
   }
@@ -250,6 +255,7 @@ export function play() {
 }
 
 export function togglePlay() {
+  if (lessonStep()) return; // its steps are for reading
   if (state.playing) return set({ playing: false });
   goTo(state.step >= lastStep() && state.source.kind !== 'live' ? firstStep() : state.step);
   play();

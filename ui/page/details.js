@@ -6,7 +6,7 @@ import { chartsView } from './charts.js';
 import { h } from './dom.js';
 import { bytes, capitalized, count, cpus, gibibytes, number, sentence } from './format.js';
 import { logsView } from './logs.js';
-import { clock, hasLoad, isPresent, isSimulated, state, usageOf } from './state.js';
+import { clock, hasLoad, isPresent, isSimulated, lessonStep, state, usageOf } from './state.js';
 import { managersView } from './timeline.js';
 import { volumeSection } from './volumes.js';
 import { ask } from './whatif.js';
@@ -31,9 +31,9 @@ const isLive = () => state.source.kind === 'live';
 function taskView(details) {
   const { name, node, error, state } = details.task;
   if (!isLive() || !node) return [...whyView(details), chartsView()];
-  const [context, ...why] = whyView({ ...details, task: { ...details.task, error: '' } });
+  const [context, states, ...why] = whyView({ ...details, task: { ...details.task, error: '' } });
   return [
-    context, h('h2', {}, name), error && h('p.callout.problem', {}, error),
+    context, states, h('h2', {}, name), error && h('p.callout.problem', {}, error),
     ['running', 'stopping', 'lost'].includes(state) && chartsView(), logsView(), ...why,
   ];
 }
@@ -57,8 +57,7 @@ function clusterView({ totals, down, notifies, backup, services = [] }) {
         button('Fail a node', () => ask({ kind: 'fail' })),
         services.length > 0 && button('Generate load', () => ask({ kind: 'users', service: usersGoTo(services) })))),
     isPresent() && loadView(totals, services),
-    h('h3', {}, 'Capacity of schedulable nodes'),
-    meters(totals),
+    (!state.lesson || totals.memory.reserved > 0) && [h('h3', {}, 'Capacity of schedulable nodes'), ...meters(totals)],
     managersView(),
     isLive() && h('p.dim', { id: 'notify' }, notifies ? 'Failure notifications are on.'
       : "Failure notifications are off. Enable them with 'miniswarm update --notify URL'."),
@@ -66,7 +65,8 @@ function clusterView({ totals, down, notifies, backup, services = [] }) {
     state.source.kind !== 'sandbox' && h('div.actions', {}, button('Copy this moment to a sandbox', copyToSandbox)),
     h('h3.keys', {}, 'Keyboard shortcuts'),
     h('dl.keys', {}, [
-      ['/', 'find a node, service or task'], ['← → ↑ ↓', 'move on the map'], ['j k l', 'step back, play, step forward'],
+      ...state.lesson ? [] : [['/', 'find a node, service or task']], ['← → ↑ ↓', 'move on the map'],
+      lessonStep() ? ['j l', 'step back, step forward'] : ['j k l', 'step back, play, step forward'],
       ['Esc', 'return to this overview'],
     ].map(([keys, text]) => [h('dt', {}, keys.split(' ').map(key => h('kbd', {}, key))), h('dd', {}, text)])),
   ];

@@ -12,7 +12,7 @@ const rendered = new WeakMap();
 /** @type {WeakMap<object, {inputs: unknown[], view: View}>} */
 const memoized = new WeakMap();
 const numbers = new Intl.NumberFormat('en');
-const svgTags = new Set(['svg', 'path']);
+const svgTags = new Set(['svg', 'path', 'text']);
 
 /**
  * Describes an element. The prop "key" identifies it among its siblings.

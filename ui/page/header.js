@@ -14,7 +14,7 @@ export function headerView() {
   return [
     h('h1', {}, h('img', { src: 'icon.svg', alt: '' }), 'miniswarm'),
     menu({ id: 'source', 'aria-label': 'Source', value: state.source.id },
-      sources.map(({ id, title }) => [id, title]), openSource),
+      sources.map(({ id, title }) => [id, title.replaceAll('`', '')]), openSource),
     healthView(),
     searchView(),
     state.source.kind === 'sandbox' && button('Copy link', copyLink, { id: 'share', class: 'quiet' }),

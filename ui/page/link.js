@@ -18,15 +18,15 @@ export async function openAddress() {
   restoring.abort();
   const { signal } = restoring = new AbortController();
   const fragment = location.hash.slice(1);
-  if (!fragment.includes('=')) {
-    await openSource(fragment, { fromAddress: true });
+  const [, link, step = -1] = /^(.*?)(?:&step=(\d{1,9}))?$/s.exec(fragment) ?? [];
+  if (!link.includes('=')) {
+    await openSource(link, { fromAddress: true, step: Number(step) });
     if (inBrowser && !fragment) set({ tab: 'lessons', welcome: true });
-    else if (fragment && state.source.id && state.source.id !== fragment && !signal.aborted) {
+    else if (fragment && state.source.id && state.source.id !== link && !signal.aborted) {
       showError('This view is no longer open. If it was a recording, open its file again.');
     }
     return;
   }
-  const [, link, step = -1] = /^(.*?)(?:&step=(\d{1,9}))?$/s.exec(fragment) ?? [];
   try {
     const fields = new URLSearchParams(link);
     if (fields.has('script') || fields.has('challenge')) return await openEditor(link, Number(step), signal);

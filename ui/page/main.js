@@ -13,6 +13,7 @@ import { onChange, set, state } from './state.js';
 import { editorView } from './strategy.js';
 import { playerView, timelineView } from './timeline.js';
 import { volumesView } from './volumes.js';
+import { drawWay } from './way.js';
 import { whatIfView } from './whatif.js';
 import { button } from './widgets.js';
 
@@ -33,9 +34,19 @@ function openTab(tab) {
   loadVolumes();
 }
 
+/**
+ * A lesson offers only the tabs that it uses.
+ * @param {string} tab
+ */
+function isOffered(tab) {
+  const { lesson } = state;
+  if (!lesson || tab === state.tab) return true;
+  return { whatif: false, stacks: false, volumes: lesson.usesVolumes, timeline: !lesson.steps }[tab] ?? true;
+}
+
 function sideView() {
   return [
-    h('nav', { 'aria-label': 'Views' }, Object.entries(tabs).map(([tab, { text }]) =>
+    h('nav', { 'aria-label': 'Views' }, Object.entries(tabs).filter(([tab]) => isOffered(tab)).map(([tab, { text }]) =>
       button(text, () => openTab(tab), { 'aria-current': tab === state.tab }))),
     h('div', { id: 'panel', key: `${state.tab} ${state.selection?.id}`, tabindex: -1 }, ...tabs[state.tab].view()),
   ];
@@ -62,8 +73,11 @@ let postponed = false;
 onChange(() => {
   const focused = document.activeElement;
   const region = focused?.closest('#panel, #lesson')?.id;
+  document.body.classList.toggle('lesson', state.lesson !== null);
+  document.body.classList.toggle('walkthrough', state.lesson?.steps !== undefined);
   render(byID('notices'), noticesView());
   const mapChanged = drawMap();
+  drawWay();
   if (mapChanged && state.playing && !postponed) {
     postponed = true;
     set({});
@@ -102,5 +116,6 @@ addEventListener('drop', event => {
   openRecording(file);
 });
 
+addEventListener('resize', drawWay);
 addEventListener('hashchange', openAddress);
 openAddress();

@@ -4,8 +4,10 @@ import { load, select } from './actions.js';
 import { byID, h, memoize, render } from './dom.js';
 import { count, cpus, number, whole } from './format.js';
 import { animate, findMoves } from './moves.js';
-import { hasLoad, set, state, usageOf } from './state.js';
+import { hasLoad, lessonStep, set, state, usageOf } from './state.js';
 import { trafficView } from './traffic.js';
+import { noteView } from './walkthrough.js';
+import { sendersView, wayLegend } from './way.js';
 import { ask } from './whatif.js';
 import { button, colorClass, menu, meters, swatch } from './widgets.js';
 
@@ -30,7 +32,9 @@ let drawnMap = null;
 /** Draws the map if it has changed, and returns whether it has. */
 export function drawMap() {
   const map = state.preview?.map ?? state.map;
-  const inputs = [map, state.selection, state.details, state.load, state.dragged, state.load && state.playing];
+  const inputs = [
+    map, state.selection, state.details, state.load, state.dragged, state.load && state.playing, lessonStep(),
+  ];
   if (inputs.every((value, i) => value === drawnFrom[i])) return false;
   const moves = map && drawnMap ? findMoves(drawnMap, map) : [];
   render(byID('map'), map ? mapView(map) : h('p.dim', {}, 'Loading…'));
@@ -47,7 +51,7 @@ function mapView(map) {
     h('div.services', { key: 'services', role: 'group', 'aria-label': 'Services' }, services.map(serviceChip),
       !state.lesson && button('+ Service', () => ask({ kind: 'deploy' }, false), { class: 'quiet' })),
     trafficView(),
-    toolbar(map),
+    lessonStep() ? sendersView() : toolbar(map),
     h('div', {
       id: 'nodes', class: layoutOf(map), onclick: selectClicked, onkeydown: moveFocus,
     },
@@ -55,7 +59,7 @@ function mapView(map) {
       h('b', {}, `${count(map.totals.waiting, 'task')} without a node`),
       h('div.tasks', {}, waiting.map((task, i) => taskTile(task, i === 0)))),
     groups ? h('div.groups', {}, groups.map(groupCard)) : sections(nodes)),
-    groups ? groupLegend() : taskLegend(),
+    groups ? groupLegend() : lessonStep()?.entries ? wayLegend() : taskLegend(),
     nodes.length > maxLargeCards && h('p.caption', {}, usageOf('') && !state.load?.traffic && !state.preview
       ? 'The bars of a node show its CPUs and memory: what is used, and below that what is reserved.'
       : state.load?.traffic && !state.preview ? 'The bars of a node show its busy CPUs, and what is reserved.'
@@ -69,6 +73,7 @@ function mapView(map) {
  */
 function layoutOf({ nodes = [], waiting = [], totals }) {
   if (nodes.length > maxLargeCards) return 'dense compact';
+  if (lessonStep()) return 'named no-meters row';
   if (state.lesson && hasLoad()) return 'named narrow shares';
   if (state.lesson) return totals.memory.reserved > 0 ? 'named narrow' : 'named narrow no-meters';
   const tasks = Math.max(waiting.length, ...nodes.map(node => node.tasks?.length ?? 0));
@@ -131,7 +136,7 @@ function resultOf(node) {
 function nodeCard(node, tabStop, large) {
   const usage = state.preview ? undefined : usageOf(node.id);
   const result = resultOf(node);
-  return memoize(node, [tabStop, large, usage, result, state.selection, state.load?.tasks],
+  return memoize(node, [tabStop, large, usage, result, state.selection, state.load?.tasks, lessonStep()],
     () => describeNode(node, tabStop, large, result, usage));
 }
 
@@ -143,7 +148,7 @@ function describeNode(node, tabStop, large, result, usage) {
   const labels = Object.entries(node.labels ?? {}).map(([key, value]) => `${key}=${value}`).join(' · ');
   const served = (node.tasks ?? []).flatMap(task => trafficOf(task)?.answered ?? []);
   return h('article.node', {
-    key: node.id, 'data-node': node.id, 'data-state': node.state, 'data-result': result,
+    key: node.id, 'data-node': node.id, 'data-hostname': node.name, 'data-state': node.state, 'data-result': result,
     class: state.selection?.id === node.id && 'selected',
   },
   h('div.title', {}, h('button.name', { tabindex: tabStop ? 0 : -1, title: node.name }, node.name),
@@ -155,7 +160,8 @@ function describeNode(node, tabStop, large, result, usage) {
   labels && h('div.labels', { key: 'labels', title: labels }, labels),
   meters(node, usage, large ? node.tasks : undefined),
   h('div.tasks', { key: 'tasks' }, (node.tasks ?? []).map(task => taskTile(task, false)),
-    node.moreTasks > 0 && h('span.dim', {}, `+${number(node.moreTasks)}`)));
+    node.moreTasks > 0 && h('span.dim', {}, `+${number(node.moreTasks)}`)),
+  noteView(node.name));
 }
 
 /** @param {Task} task */

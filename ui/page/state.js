@@ -43,6 +43,8 @@ export const sourceState = () => ({
   part: 0,
   prediction: '',
   revealed: false,
+  // The requests that the reader has sent at the current step of a walkthrough: the addresses, in that order.
+  sentTo: /** @type {string[]} */ ([]),
   editor: /** @type {import('./types.js').Editor|null} */ (null),
   // What the script that is shown has done wrong after a change.
   mistake: /** @type {import('./types.js').Mistake|undefined} */ (undefined),
@@ -101,10 +103,13 @@ export const firstStep = () => state.steps[0]?.number ?? 0;
 
 /** Returns the last step that may be shown. A lesson hides what the reader has yet to predict. */
 export function lastStep() {
-  const part = state.lesson?.parts[state.part];
+  const part = state.lesson?.parts?.[state.part];
   if (part) return state.prediction ? part.endAt : part.askAt;
   return state.steps.at(-1)?.number ?? 0;
 }
+
+/** Returns what a walkthrough says about the current step. */
+export const lessonStep = () => state.lesson?.steps?.[state.step];
 
 /** @param {number} number @returns {import('./types.js').Step|undefined} */
 export const stepAt = number => state.steps[number - firstStep()];

@@ -73,7 +73,8 @@ function leaders(steps) {
 export function managersView() {
   const managers = state.map?.managers ?? [];
   const newest = Math.max(...managers.map(manager => manager.index));
-  return managers.length > 0 && h('section', { id: 'managers' }, h('h3', {}, 'Managers and their Raft logs'),
+  const isUsed = state.lesson?.usesElections ?? managers.length > 0;
+  return isUsed && h('section', { id: 'managers' }, h('h3', {}, 'Managers and their Raft logs'),
     h('div.bars', {}, managers.map(({ name, leader, reachable, index }) => [
       h('span', {}, name, leader && h('span.role.leader', {}, ' leader'),
         !reachable && h('span.bad', {}, ' unreachable')),

@@ -2,7 +2,7 @@
 
 /**
  * @typedef {{id: string, kind: 'live'|'recording'|'sandbox'|'lesson', title: string, canChange: boolean}} Source
- * @typedef {{sources: Source[], lessons: {id: string, title: string, summary: string}[],
+ * @typedef {{sources: Source[], lessons: {id: string, title: string, summary: string, number: number}[],
  *   challenges: Challenge[]}} Catalog
  * @typedef {{kind: 'task'|'node'|'service', id: string}} Selection
  * @typedef {Selection & {name: string}} Match
@@ -107,7 +107,8 @@
  * @property {number} [rank]
  * @property {string[]} [branch]
  *
- * @typedef {Task & {node: string, nodeID: string, status: string, error: string}} TaskRow
+ * @typedef {Task & {node: string, nodeID: string, status: string, error: string, observed: string,
+ *   desired: string}} TaskRow
  *
  * @typedef {object} TaskDetails
  * @property {'task'} kind
@@ -122,6 +123,7 @@
  * @property {{filter: string, nodes: number}[]} [rejected]
  * @property {Candidate[]} [candidates]
  * @property {number} moreCandidates
+ * @property {{node_id: string, hostname?: string, tasks: number}[]} [walk]
  *
  * @typedef {{kind: 'node', node: ClusterNode, volumes: Volumes}} NodeDetails
  *
@@ -206,6 +208,19 @@
  * @property {number} endAt
  * @property {Selection} [show]
  *
- * @typedef {{id: string, title: string, exercise: string, parts: LessonPart[]}} Lesson
+ * @typedef {{there: string[], back?: string[], task?: string, taskID?: string}} Way
+ *
+ * @typedef {object} LessonStep
+ * @property {string} stage
+ * @property {string} title
+ * @property {string} text
+ * @property {string} [swarm]
+ * @property {string} source
+ * @property {Record<string, {title: string, items?: {text: string, pending?: boolean}[]}>} [notes]
+ * @property {{name: string, ways: Way[]}[]} [entries]
+ * @property {string} [entry]
+ *
+ * @typedef {{id: string, title: string, number: number, exercise: string, parts?: LessonPart[], steps?: LessonStep[],
+ *   usesElections: boolean, usesVolumes: boolean}} Lesson
  */
 export {};

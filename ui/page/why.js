@@ -15,8 +15,11 @@ export function whyView(details) {
   const scored = candidates.some(({ score }) => score);
   const headings = ['Rank', 'Node', ...scored ? ['Score'] : ['This service', 'All tasks']];
   return [
-    h('p.context', {}, swatch(task.color), link('service', task.service, details.serviceName), ` · ${task.status}`,
+    h('p.context', {}, swatch(task.color), link('service', task.service, details.serviceName),
+      task.status !== task.observed && ` · ${task.status}`,
       placedAt >= 0 && [' · ', button(`placed at ${clock(placedAt)}`, () => goTo(placedAt), { class: 'link' })]),
+    h('p.context', { id: 'states' }, 'Desired state: ', h('b', {}, task.desired),
+      ' · observed state: ', h('b', {}, task.observed)),
     h('h2', {}, task.node ? `Why is ${task.name} on ${task.node}?` : `Why is ${task.name} not scheduled?`),
     h('p.answer', {}, sentence(details.answer)),
     task.node && task.error && h('p.callout.problem', {}, task.error),
@@ -29,6 +32,7 @@ export function whyView(details) {
     h('h3', {}, '1. Filters exclude nodes'),
     filterCounts(details),
     h('h3', {}, '2. The rest are ranked', placedAt >= 0 && ', with the values at that time'),
+    details.walk && walkView(details.walk),
     details.nodes > 12 && input({
       type: 'search', placeholder: 'Why not on node…', 'aria-label': 'Show only these nodes', value: state.nodeFilter,
     }, nodeFilter => {
@@ -41,6 +45,15 @@ export function whyView(details) {
     more(details.moreCandidates),
   ];
 }
+
+/**
+ * Explains why a node that does not rank first was chosen.
+ * @param {NonNullable<TaskDetails['walk']>} walk
+ */
+const walkView = walk => h('div.callout', { id: 'walk' }, h('b', {}, 'Why not rank 1?'),
+  'The table ranks the nodes again for this task, but the scheduler ranked them only once for all new tasks. ',
+  'It went down that ranking, stayed with a node until the next one was better, and then went round robin: ',
+  walk.map(({ node_id, hostname, tasks }) => `${hostname ?? node_id} got ${tasks}`).join(', '), '.');
 
 /**
  * Shows how many nodes are left after each filter that excluded some.
@@ -60,10 +73,14 @@ function filterCounts({ nodes, rejected }) {
 }
 
 /** @param {import('./types.js').Candidate} node @param {TaskDetails} details @param {boolean} scored */
-function candidateRows(node, { task, second }, scored) {
+function candidateRows(node, { task, second, candidates = [] }, scored) {
   const result = node.node_id === task.nodeID ? 'chosen' : node.node_id === second ? 'second' : '';
   // Filters that pass without comparing numbers share one line.
   const plain = node.filters.filter(({ passed, detail }) => passed && !/\b\d/.test(detail));
+  // A lesson leaves out the filters that exclude no node.
+  /** @param {{filter: string}} result */
+  const isShown = ({ filter }) =>
+    !state.lesson || candidates.some(other => other.filters.some(f => f.filter === filter && !f.passed));
   return h('tbody', { key: node.node_id, class: result },
     h('tr', {}, h('td.dim', {}, node.rank ?? '–'),
       h('td', {}, link('node', node.node_id, node.hostname ?? node.node_id),
@@ -73,7 +90,7 @@ function candidateRows(node, { task, second }, scored) {
         : [h('td', {}, node.service_tasks), h('td', {}, node.active_tasks)]),
     h('tr.filters', {}, h('td', { colspan: scored ? 3 : 4 },
       scored && h('span.dim', {}, `${count(node.active_tasks, 'task')}, ${node.service_tasks} of this service`),
-      plain.map(({ filter, detail }) => h('span.dim', { title: detail }, `✓ ${filter}`)),
+      plain.filter(isShown).map(({ filter, detail }) => h('span.dim', { title: detail }, `✓ ${filter}`)),
       node.filters.filter(f => !plain.includes(f)).map(({ filter, passed, detail }) =>
         h('div', { class: passed ? 'dim' : 'bad' }, `${passed ? '✓' : '✕'} ${filter}: ${detail}`)),
       node.reserved_percent !== undefined && h('div', {}, `${Math.round(node.reserved_percent)}% reserved`),
