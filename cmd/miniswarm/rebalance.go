@@ -17,6 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
@@ -58,7 +59,7 @@ func runRebalance(e *cmdenv.Env, c *cli.Context) error {
 	defer cl.Close()
 	plan, err := daemonclient.Rebalance(c.Context, cl, c.Args().Slice(), c.Bool("dry-run"))
 	if err != nil {
-		return err
+		return dockercli.SuggestServices(c.Context, func() client.APIClient { return cl }, err)
 	}
 	explainsSkips := c.Bool("dry-run") || c.NArg() > 0 // most services with data are skipped every time
 	if explainsSkips {

@@ -93,7 +93,8 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 		}
 	}
 	if exit, ok := errors.AsType[oneOffExit](err); ok {
-		return exit.StatusError // also after Ctrl-C, which the task's command has handled
+		exit.Status = err.Error() // with any hint that was added
+		return exit.StatusError   // also after Ctrl-C, which the task's command has handled
 	}
 	if err != nil && (ctx.Err() != nil || errors.Is(err, context.Canceled)) {
 		return fmt.Errorf("%s: %w", n.Name, context.Canceled)
@@ -173,6 +174,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	}
 	listOneOffs(rc, noun)
 	addTimeouts(noun)
+	addServiceSuggestions(rc, noun)
 	addWatchFlags(base, noun, e)
 	useRawStreamsForData(base, noun, e)
 	checkHostFirst(base, noun, opts, e.Host)

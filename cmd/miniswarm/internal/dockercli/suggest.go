@@ -17,12 +17,15 @@ func Similar(word string, names []string) string {
 	if i := slices.IndexFunc(names, func(name string) bool { return sorted(name) == sorted(word) }); i >= 0 {
 		return names[i]
 	}
-	known := &cobra.Command{SuggestionsMinimumDistance: min(len(word)/3, 2)}
+	known := &cobra.Command{}
 	for _, name := range names {
 		known.AddCommand(&cobra.Command{Use: name, Run: func(*cobra.Command, []string) {}})
 	}
-	if found := known.SuggestionsFor(word); len(found) > 0 {
-		return found[0]
+	for distance := range min(len(word)/3, 2) + 1 { // the nearest first: "workr2" is "worker2", not "worker1"
+		known.SuggestionsMinimumDistance = distance
+		if found := known.SuggestionsFor(word); len(found) > 0 {
+			return found[0]
+		}
 	}
 	return ""
 }
