@@ -120,6 +120,9 @@ func runInit(ctx context.Context, e *cmdenv.Env, c *cli.Context) error {
 	if req.ForceNewCluster {
 		nodes, _ := cl.NodeList(ctx, swarm.NodeListOptions{}) // 'node ls' says the same later
 		dockercli.PrintAwaited(e.Stdout, nodes)
+	} else {
+		fmt.Fprintln(e.Stdout,
+			"Where a tutorial says 'docker node', 'service' or 'stack', type 'miniswarm' instead of 'docker'.")
 	}
 	if req.AutoLockManagers {
 		fmt.Fprintln(e.Stdout)
