@@ -26,7 +26,8 @@ func newApp(e *cmdenv.Env) *cli.App {
 		"miniswarm --host ssh://deploy@vm1 node ls", "miniswarm init --advertise-addr 192.168.1.10") + `
 miniswarm stack deploy -c compose.yml shop
 miniswarm service ls
-miniswarm service scale shop_web=12`
+miniswarm service scale shop_web=12
+miniswarm ui --sandbox 5    # lessons on a simulated cluster, in a browser`
 	app.Reader, app.Writer, app.ErrWriter = e.Stdin, e.Stdout, e.Stderr
 	app.ExitErrHandler = func(*cli.Context, error) {} // run returns the exit code
 	app.Flags = []cli.Flag{

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,6 +24,7 @@ const commandsIntro = "# CLI reference\n\n" +
 var (
 	// helpOption matches an option's short name, long name and type, and its description with further lines.
 	helpOption      = regexp.MustCompile(`(?m)^  (?:(-\w), |    )(--[\w-]+)( \S+)?(.*(?:\n {7,}.*)*)`)
+	optionsHeading  = regexp.MustCompile(`^(Common |Other )?Options:\n`)
 	markdownEscapes = strings.NewReplacer("|", `\|`, "*", `\*`, "<", "&lt;")
 )
 
@@ -31,11 +33,16 @@ func commandSection(help clikit.Help) string {
 	var paragraphs []string
 	var rows strings.Builder
 	for paragraph := range strings.SplitSeq(strings.TrimSpace(help.Text), "\n\n") {
-		if !strings.HasPrefix(paragraph, "Options:\n") {
+		heading := optionsHeading.FindStringSubmatch(paragraph)
+		if heading == nil {
 			paragraphs = append(paragraphs, paragraph)
 			continue
 		}
-		rows.WriteString("\n| Option | Description |\n| --- | --- |\n")
+		column := "Option"
+		if heading[1] != "" {
+			column = heading[1] + "option"
+		}
+		fmt.Fprintf(&rows, "\n| %s | Description |\n| --- | --- |\n", column)
 		for _, m := range helpOption.FindAllStringSubmatch(paragraph, -1) {
 			names := "`" + m[2] + "`"
 			if m[1] != "" {
@@ -93,5 +100,28 @@ func TestHelpFits80Columns(t *testing.T) {
 				t.Errorf("%s --help has a line of %d columns: %s", help.Command, n, line)
 			}
 		}
+	}
+}
+
+func TestServiceCreateListsCommonFlagsFirst(t *testing.T) {
+	const host = "unix:///nowhere"
+	flagsOf := func(text string) (names []string) {
+		for _, m := range helpOption.FindAllStringSubmatch(text, -1) {
+			names = append(names, m[2])
+		}
+		return names
+	}
+	_, help, _ := callAt(t, host, "service", "create", "--help")
+	_, options, _ := strings.Cut(help, "\n\nCommon Options:\n")
+	common, _, _ := strings.Cut(options, "\n\nOther Options:\n")
+	if got := flagsOf(common); len(got) != 10 || got[0] != "--name" || got[1] != "--replicas" {
+		t.Errorf("common flags: %v", got)
+	}
+	// Completion knows all flags, so the help must list the same ones, each once.
+	_, completed, _ := callAt(t, host, "__complete", "service", "create", "--")
+	want := slices.DeleteFunc(strings.Fields(completed), func(name string) bool { return name == "--help" })
+	slices.Sort(want)
+	if got := slices.Sorted(slices.Values(flagsOf(help))); !slices.Equal(got, want) {
+		t.Errorf("the help lists\n%v\nbut completion offers\n%v", got, want)
 	}
 }

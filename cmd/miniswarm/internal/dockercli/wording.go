@@ -33,6 +33,9 @@ func adaptHelp(root, noun *cobra.Command) {
 		if slices.Contains(readingCommands, sub.Name()) {
 			sub.Flags().Bool(flagStale, false, "Allow reads without a leader; results may be out of date")
 		}
+		if noun.Name() == "service" && sub.Name() == "create" {
+			listCommonFlagsFirst(root, sub)
+		}
 	}
 }
 
