@@ -23,7 +23,7 @@ import (
 // stack. Docker's commands drop the codes of these errors, so only the text is left. It decides nothing but a hint.
 var unknownService = []*regexp.Regexp{
 	regexp.MustCompile(`(?m)daemon: service ([\w-]+) not found$`),
-	regexp.MustCompile(`(?m)(?:no such service:|no such task or service:|cannot find service or task) ([\w-]+)(?:;|$)`),
+	regexp.MustCompile(`(?m)(?:no such (?:task or )?service:|cannot find service or task) ([\w-]+)(?:[;,]|$)`),
 	regexp.MustCompile(`daemon: "([\w-]+)" is not a domain or a service`),
 	regexp.MustCompile(`daemon: stack (\S+) has no service ([\w-]+);`),
 }
