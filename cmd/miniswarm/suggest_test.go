@@ -60,6 +60,7 @@ func TestUnknownServiceSuggestsTheNearOne(t *testing.T) {
 			"service scale prme=3", "service scale --dry-run prme=3", "service ps prme", "service ps --watch prme",
 			"service logs prme", "service logs prme.1", "service inspect prme", "service inspect --pretty prme",
 			"service update --force prme", "service update --env-add A=1 --dry-run prme", "service rollback prme",
+			"service logs --since 1h prme",
 			"service restart prme", "service rm prme", "service stats prme",
 			"service explain prme", "service exec prme sh", "service exec prme.1 sh", "service run prme true",
 			"service cp prme:/etc -", "service forward prme 80", "service runs prme", "task explain prme.1",

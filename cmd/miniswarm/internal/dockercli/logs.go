@@ -54,7 +54,7 @@ func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 					_ = cmd.Flags().Set("since", "1970-01-02") // the flag takes any text
 				}
 				if cmd.Flag("since").Changed || cmd.Flag("until").Changed { // the task may have been removed
-					if err = showLogs(dc, cmd, route, ref, nil); !cerrdefs.IsNotFound(err) {
+					if err = showLogs(dc, cmd, route, ref, nil); !apierror.NotFound.Caused(err) {
 						return err
 					}
 				}
