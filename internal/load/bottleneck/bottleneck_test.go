@@ -203,6 +203,18 @@ func TestBottlenecks(t *testing.T) {
 			Unknown, "38 of 40", false},
 		"no processor on a node that is not full": {
 			stage{nodes: 1, replicas: 2, use: each(use{cpu: 0.2, waiting: 0.8})}, Unknown, "80% of the time", false},
+		"a queue on nodes whose machine is crowded": {
+			stage{nodes: 3, replicas: 4, use: each(use{cpu: 0.04, waiting: 0.72, open: 75, unanswered: usage.Known(60)})},
+			Unknown, "each of 4 replicas waits for a CPU 72% of the time", false},
+		"a queue and less CPU pressure": {
+			stage{nodes: 3, replicas: 4, use: each(use{cpu: 0.04, waiting: 0.4, open: 75, unanswered: usage.Known(60)})},
+			Unknown, "for a CPU 40% of the time", false},
+		"a slow database and a little CPU pressure": {
+			stage{nodes: 3, replicas: 4, use: each(use{cpu: 0.04, waiting: 0.15, open: 75, unanswered: usage.Known(60)})},
+			Waiting, "such as a database", true},
+		"almost no CPU time on a full node": {
+			stage{nodes: 1, replicas: 4, others: 2, use: each(use{cpu: 0.01, waiting: 0.66, open: 1})},
+			NodesFull, "node0 is full", true},
 		"memory has just grown to the limit": {
 			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{memory: 11 + 80*float64(s/40)} }},
 			Memory, "91MiB of 100MiB", false},
@@ -263,6 +275,42 @@ func TestBottlenecks(t *testing.T) {
 		if v.Code != c.code || !strings.Contains(Sentence(v), c.says) || v.Futile != c.futile {
 			t.Errorf("%s: %s (futile: %v): %s\nwant %s (%v): ...%s...", name, v.Code, v.Futile, Sentence(v),
 				c.code, c.futile, c.says)
+		}
+	}
+}
+
+func TestReplicasThatMostlyWaitForACPUAreNotIdleOrWaiting(t *testing.T) {
+	k := usage.Known
+	for traffic, base := range map[string]use{
+		"no clients":      {},
+		"a pool":          {open: 20, unanswered: k(0)},
+		"a queue":         {open: 20, unanswered: k(18)},
+		"new connections": {open: 40, arriving: 20},
+		"a domain": {open: 20, unanswered: k(8), proxied: usage.Replica{
+			Requests: k(10), RequestMillis: k(800), OpenRequests: k(8),
+		}},
+	} {
+		for _, c := range []struct {
+			affected                    int
+			cpu, limit, waiting, others float64
+		}{
+			{affected: 4, cpu: 0.04, waiting: 0.72},
+			{affected: 4, cpu: 0.005, waiting: 0.95},
+			{affected: 4, cpu: 0.005, waiting: 0.55, others: 2},
+			{affected: 4, cpu: 0.02, limit: 0.05, waiting: 0.55},
+			{affected: 1, cpu: 0.04, waiting: 0.9},
+			{affected: 1, cpu: 0.005, waiting: 0.55, others: 2},
+		} {
+			v := stage{nodes: 4, replicas: 4, others: c.others, use: func(replica, _ int) use {
+				u := base
+				if u.cpu, u.limit = c.cpu, c.limit; replica < c.affected {
+					u.waiting = c.waiting
+				}
+				return u
+			}}.play(15)[14]
+			if v.Code == Idle || v.Code == Waiting {
+				t.Errorf("%s, %+v: %s: %s", traffic, c, v.Code, Sentence(v))
+			}
 		}
 	}
 }

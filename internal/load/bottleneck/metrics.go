@@ -144,11 +144,17 @@ func (r replica) onOneCore() bool {
 	return busy && r.cpu <= 1.15 && !slices.ContainsFunc(r.samples, more)
 }
 
-// waitsForCPU reports whether the replica is ready to run nearly all the time, and often gets no CPU. Its node need not
-// be full for that: a limit may cover several containers, or it may be bound to some of the cores.
+// mostlyWaitsForCPU reports whether the replica waits for a CPU at least half of the time. Its CPU usage then shows
+// what it gets, not what it needs.
+func (r replica) mostlyWaitsForCPU() bool { return r.Waiting.Or(0) >= 0.5 }
+
+// waitsForCPU reports whether the replica often gets no CPU when it has work. Its node need not be full for that: it
+// may share a machine with others, a limit may cover several containers, or it may be bound to some of the cores.
 func (r replica) waitsForCPU() bool {
 	waiting := r.Waiting.Or(0)
-	return r.cpu >= 0.02 && waiting >= 0.25 && r.cpu+waiting >= 0.8
+	// The kernel averages pressure over CPUs, so usage and waiting of a thread that is always ready can be far below 1.
+	hasWork := r.cpu+waiting >= 0.8 || r.Unanswered.Or(0) >= 1
+	return r.mostlyWaitsForCPU() || waiting >= 0.25 && hasWork
 }
 
 // starved reports whether the replica would use more CPU time than its full node gives it.
@@ -162,5 +168,6 @@ func (r replica) starved() bool {
 		return share >= 0.25 || !r.atLimit() && r.cpu >= oneCore
 	}
 	// A quiet replica waits too, for the little that it needs.
-	return share >= 0.5 || r.cpu >= oneCore || r.cpu >= 0.02 && waiting >= 0.2 && r.cpu+waiting >= 0.5
+	busyAndWaiting := r.cpu >= 0.02 && waiting >= 0.2 && r.cpu+waiting >= 0.5
+	return share >= 0.5 || r.cpu >= oneCore || busyAndWaiting || r.mostlyWaitsForCPU()
 }

@@ -195,9 +195,10 @@ func (f *metrics) unclear() (usage.Verdict, bool) {
 	if some, _ := f.where(func(r replica) bool { return r.starved() || r.atLimit() || r.onOneCore() }); len(some) > 0 {
 		return unknown(fmt.Sprintf("%s more CPU time, and the others do not", f.subject(some, "need")), look), true
 	}
-	if held, most := f.where(replica.waitsForCPU); most {
-		return unknown(fmt.Sprintf("%s for a CPU %.0f%% of the time, although some CPUs are idle",
-			f.subject(held, "wait"), 100*mean(held, func(r replica) float64 { return r.Waiting.Or(0) })), look), true
+	if held, most := f.where(replica.waitsForCPU); most || slices.ContainsFunc(held, replica.mostlyWaitsForCPU) {
+		waiting := mean(held, func(r replica) float64 { return r.Waiting.Or(0) })
+		return unknown(fmt.Sprintf("%s for a CPU %.0f%% of the time", f.subject(held, "wait"), 100*waiting),
+			"check for CPU limits, and for other work on the nodes or on the machines that host them"), true
 	}
 	workers, most := f.where(func(r replica) bool { return r.cpu > 1.5 && math.Abs(r.cpu-math.Round(r.cpu)) < 0.15 })
 	if most {
