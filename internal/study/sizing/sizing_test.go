@@ -1,6 +1,7 @@
 package sizing
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -156,8 +157,52 @@ func TestCostOf(t *testing.T) {
 		"health checks": {series(0, direct), Cost{}},
 		"no samples":    {},
 	} {
-		if got, ok := CostOf(c.points, 2); ok != (c.want != Cost{}) || ok && got != c.want {
-			t.Errorf("%s: %+v, %t", name, got, ok)
+		got, err := CostOf(c.points, 2)
+		if errors.Is(err, ErrTooLittleTraffic) != (c.want == Cost{}) || err == nil && got != c.want {
+			t.Errorf("%s: %+v, %v", name, got, err)
+		}
+	}
+}
+
+// In every case, the service can serve 20 requests per second, for 18 ms each.
+func TestCostOfCountsOnlyServedRequests(t *testing.T) {
+	k := usage.Known
+	direct := func(arriving, open, unanswered float64) usage.Replica {
+		return usage.Replica{CPU: k(0.36), NewConnections: k(arriving), OpenConnections: k(open), Unanswered: k(unanswered)}
+	}
+	proxied := func(requests, failed, millis float64) usage.Replica {
+		return usage.Replica{CPU: k(0.36), Requests: k(requests), Errors: k(failed), RequestMillis: k(millis)}
+	}
+	lasting := func(u usage.Replica) []usage.Replica { return slices.Repeat([]usage.Replica{u}, 20) }
+	ramp := []usage.Replica{direct(100, 100, 80), direct(100, 200, 170), direct(100, 300, 260), direct(0, 300, 260)}
+	stale := direct(200, 2000, 20)
+	stale.Pending = k(1900)
+	for name, c := range map[string]struct {
+		step     time.Duration
+		samples  []usage.Replica
+		measures bool
+	}{
+		"users arrive faster than they are served": {time.Second, ramp, false},
+		"the count of unanswered ones lags":        {time.Second, []usage.Replica{direct(300, 300, 0), direct(0, 300, 0)}, false},
+		"users arrive at the end of a mean":        {10 * time.Second, []usage.Replica{direct(30, 10, 9), direct(0, 300, 260)}, false},
+		"clients give up after a second":           {time.Second, lasting(direct(200, 195, 190)), false},
+		"clients have waited for long":             {time.Second, lasting(stale), false},
+		"unanswered ones are not counted":          {time.Second, lasting(direct(200, 6000, -1)), false},
+		"requests to a domain fail":                {time.Second, lasting(proxied(200, 180, 5)), false},
+		"clients of a domain give up":              {time.Second, lasting(proxied(200, 0, 1000)), false},
+		"a short queue":                            {time.Second, lasting(direct(20, 4, 4)), true},
+		"an unused pool":                           {time.Second, lasting(direct(20, 500, 0)), true},
+		"a lighter load before the overload":       {time.Second, append(lasting(direct(20, 1, 0)), ramp...), true},
+		"the same with a domain": {
+			time.Second, append(lasting(proxied(20, 0, 30)), lasting(proxied(200, 180, 5))...), true},
+	} {
+		points := []usage.Point[usage.Replica]{{}}
+		for i, use := range c.samples {
+			points = append(points, usage.Point[usage.Replica]{Time: time.Time{}.Add(time.Duration(i+1) * c.step), Use: use})
+		}
+		got, err := CostOf(points, 2)
+		if c.measures && (err != nil || got.Each != 18*time.Millisecond) || !c.measures && !errors.Is(err, ErrNotServed) {
+			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
 }
