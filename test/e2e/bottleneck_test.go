@@ -58,6 +58,7 @@ func TestBottlenecks(t *testing.T) {
 	t.Run("little processor time", func(t *testing.T) {
 		create(t, "story --replicas 4 -p 80:8000 PRIME")
 		create(t, "limited --limit-cpu 0.05 -p 81:8000 PRIME")
+		create(t, "overrun --limit-cpu 0.05 -p 89:8000 PRIME")
 		create(t, "grown --limit-cpu 0.1 -p 82:8000 PRIME")
 		create(t, "slow -p 83:8000 WITNESS")
 		create(t, "slowkept -p 84:8000 WITNESS")
@@ -69,6 +70,7 @@ func TestBottlenecks(t *testing.T) {
 		run(t, "service scale -d grown=2")
 		demoUsers(t, 4)
 		keepAsking(t, url(t, "limited", 1, 81)+heavy, 2, newConnections, 0)
+		startLoadTest(t, loadgen.Config{Targets: []string{url(t, "overrun", 1, 89)}, Users: 300, SpawnRate: 50})
 		keepAsking(t, url(t, "slow", 1, 83)+"/slow/", 20, newConnections, 0)
 		keepAsking(t, url(t, "slowkept", 1, 84)+"/slow/", 20, keptConnections, 0)
 		keepAsking(t, url(t, "quick", 1, 85), 1, newConnections, 50*time.Millisecond)
@@ -82,9 +84,14 @@ func TestBottlenecks(t *testing.T) {
 			situation{"an unused pool and quick requests", "quick", "idle"},
 			situation{"91 % of its memory limit", "leaking", "memory"},
 			situation{"no replica", "stopped", "unknown"})
-		c.expectScaleWarning(t, "story=12", "idle")
+		c.expectScaleWarning(t, "story=12", "")
 		c.expectScaleWarning(t, "limited=2", "")
-		run(t, "service rm limited grown slow slowkept leaking stopped")
+		c.expectOutput(t, "A request to quick costs", "simulate", "--from-cluster", "--rate", "quick=10")
+		out, err := c.tryMiniswarm(t, "vm1", "simulate", "--from-cluster", "--users", "overrun=2000")
+		if err == nil || !strings.Contains(fmt.Sprint(out, err), "unknown how many overrun has served") {
+			t.Errorf("waiting requests count as served (%v):\n%s", err, out)
+		}
+		run(t, "service rm limited overrun grown slow slowkept leaking stopped")
 	})
 	t.Run("more replicas", func(t *testing.T) {
 		run(t, "service scale -d story=12")
