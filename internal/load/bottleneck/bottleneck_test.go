@@ -120,6 +120,9 @@ func TestBottlenecks(t *testing.T) {
 			return use{cpu: busy.cpu / 10, limit: busy.limit, arriving: 1} // its health check
 		}
 	}
+	queue := func(waiting float64) func(int, int) use {
+		return each(use{cpu: 0.04, waiting: waiting, open: 75, unanswered: usage.Known(60)})
+	}
 	for name, c := range map[string]struct {
 		stage
 		code, says string
@@ -204,13 +207,13 @@ func TestBottlenecks(t *testing.T) {
 		"no processor on a node that is not full": {
 			stage{nodes: 1, replicas: 2, use: each(use{cpu: 0.2, waiting: 0.8})}, Unknown, "80% of the time", false},
 		"a queue on nodes whose machine is crowded": {
-			stage{nodes: 3, replicas: 4, use: each(use{cpu: 0.04, waiting: 0.72, open: 75, unanswered: usage.Known(60)})},
+			stage{nodes: 3, replicas: 4, use: queue(0.72)},
 			Unknown, "each of 4 replicas waits for a CPU 72% of the time", false},
 		"a queue and less CPU pressure": {
-			stage{nodes: 3, replicas: 4, use: each(use{cpu: 0.04, waiting: 0.4, open: 75, unanswered: usage.Known(60)})},
+			stage{nodes: 3, replicas: 4, use: queue(0.4)},
 			Unknown, "for a CPU 40% of the time", false},
 		"a slow database and a little CPU pressure": {
-			stage{nodes: 3, replicas: 4, use: each(use{cpu: 0.04, waiting: 0.15, open: 75, unanswered: usage.Known(60)})},
+			stage{nodes: 3, replicas: 4, use: queue(0.15)},
 			Waiting, "such as a database", true},
 		"almost no CPU time on a full node": {
 			stage{nodes: 1, replicas: 4, others: 2, use: each(use{cpu: 0.01, waiting: 0.66, open: 1})},

@@ -168,13 +168,17 @@ func TestCostOf(t *testing.T) {
 func TestCostOfCountsOnlyServedRequests(t *testing.T) {
 	k := usage.Known
 	direct := func(arriving, open, unanswered float64) usage.Replica {
-		return usage.Replica{CPU: k(0.36), NewConnections: k(arriving), OpenConnections: k(open), Unanswered: k(unanswered)}
+		return usage.Replica{
+			CPU: k(0.36), NewConnections: k(arriving), OpenConnections: k(open), Unanswered: k(unanswered),
+		}
 	}
 	proxied := func(requests, failed, millis float64) usage.Replica {
 		return usage.Replica{CPU: k(0.36), Requests: k(requests), Errors: k(failed), RequestMillis: k(millis)}
 	}
 	lasting := func(u usage.Replica) []usage.Replica { return slices.Repeat([]usage.Replica{u}, 20) }
 	ramp := []usage.Replica{direct(100, 100, 80), direct(100, 200, 170), direct(100, 300, 260), direct(0, 300, 260)}
+	lagging := []usage.Replica{direct(300, 300, 0), direct(0, 300, 0)}
+	late := []usage.Replica{direct(30, 10, 9), direct(0, 300, 260)}
 	stale := direct(200, 2000, 20)
 	stale.Pending = k(1900)
 	for name, c := range map[string]struct {
@@ -183,8 +187,8 @@ func TestCostOfCountsOnlyServedRequests(t *testing.T) {
 		measures bool
 	}{
 		"users arrive faster than they are served": {time.Second, ramp, false},
-		"the count of unanswered ones lags":        {time.Second, []usage.Replica{direct(300, 300, 0), direct(0, 300, 0)}, false},
-		"users arrive at the end of a mean":        {10 * time.Second, []usage.Replica{direct(30, 10, 9), direct(0, 300, 260)}, false},
+		"the count of unanswered ones lags":        {time.Second, lagging, false},
+		"users arrive at the end of a mean":        {10 * time.Second, late, false},
 		"clients give up after a second":           {time.Second, lasting(direct(200, 195, 190)), false},
 		"clients have waited for long":             {time.Second, lasting(stale), false},
 		"unanswered ones are not counted":          {time.Second, lasting(direct(200, 6000, -1)), false},
@@ -198,10 +202,10 @@ func TestCostOfCountsOnlyServedRequests(t *testing.T) {
 	} {
 		points := []usage.Point[usage.Replica]{{}}
 		for i, use := range c.samples {
-			points = append(points, usage.Point[usage.Replica]{Time: time.Time{}.Add(time.Duration(i+1) * c.step), Use: use})
+			points = append(points, usage.Point[usage.Replica]{Time: points[i].Time.Add(c.step), Use: use})
 		}
 		got, err := CostOf(points, 2)
-		if c.measures && (err != nil || got.Each != 18*time.Millisecond) || !c.measures && !errors.Is(err, ErrNotServed) {
+		if errors.Is(err, ErrNotServed) == c.measures || c.measures && got.Each != 18*time.Millisecond {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
