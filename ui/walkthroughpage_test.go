@@ -144,7 +144,8 @@ func TestPageFollowsARequest(t *testing.T) {
 	}
 	for i, step := range steps {
 		b.seeStep(step)
-		first := step.Entries[slices.IndexFunc(step.Entries, func(e walkthrough.Entry) bool { return e.Name == step.Entry })]
+		isFirst := func(e walkthrough.Entry) bool { return e.Name == step.Entry }
+		first := step.Entries[slices.IndexFunc(step.Entries, isFirst)]
 		seeWay(first.Name, first.Ways[0])
 		b.checkLessonFits(fmt.Sprintf("request-%d", i+1), laptop, phone)
 		for _, entry := range step.Entries {

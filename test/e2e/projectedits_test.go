@@ -102,7 +102,8 @@ func TestSubpathsOfANewVolumeAreWritable(t *testing.T) {
 	c.runScript(t, "vm1", "cd "+dir+"/root; mkdir site; echo from the image >site/index")
 	image, err := c.BuildImage(t.Context(), "vm1", dir, "subpath-data:1")
 	must(t, err)
-	if versions.LessThan(strings.TrimSpace(c.runOn(t, "vm1", "docker", "version", "-f", "{{.Server.APIVersion}}")), "1.45") {
+	apiVersion := strings.TrimSpace(c.runOn(t, "vm1", "docker", "version", "-f", "{{.Server.APIVersion}}"))
+	if versions.LessThan(apiVersion, "1.45") {
 		t.Skip("subpaths need Docker Engine 26")
 	}
 	c.onAllHosts(t, "docker volume create parts-empty")

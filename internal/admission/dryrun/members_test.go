@@ -38,7 +38,10 @@ func TestMembersAreShownInOrder(t *testing.T) {
 }
 
 func TestActivationNamesOnlyAMemberBesideItsPeer(t *testing.T) {
-	for there, want := range map[string]string{"node3": "note: m2 stays on node3, and fails together with m3", "node1": ""} {
+	for there, want := range map[string]string{
+		"node3": "note: m2 stays on node3, and fails together with m3",
+		"node1": "",
+	} {
 		w := newDataWorld(t)
 		for name, node := range map[string]string{"m2": there, "m3": "node3"} {
 			w.deploy(named(name), constrain("node.hostname=="+node), func(s *swarm.ServiceSpec) {

@@ -1,6 +1,7 @@
 package projectmounts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -29,13 +30,16 @@ func (s *Store) provideSubpath(ctx context.Context, m mount.Mount, mounts []moun
 	}
 	// The engine fills a volume from the image only if it is empty, so the subpath waits until the container exists.
 	fills := func(o mount.Mount) bool {
-		return o.Source == m.Source && (o.VolumeOptions == nil || o.VolumeOptions.Subpath == "" && !o.VolumeOptions.NoCopy)
+		options := cmp.Or(o.VolumeOptions, &mount.VolumeOptions{})
+		copiesFromImage := options.Subpath == "" && !options.NoCopy
+		return o.Source == m.Source && copiesFromImage
 	}
 	if slices.ContainsFunc(mounts, fills) {
 		return nil
 	}
-	driver := m.VolumeOptions.DriverConfig
-	asksForPlain := driver == nil || len(driver.Options) == 0 && (driver.Name == "" || driver.Name == "local")
+	driver := cmp.Or(m.VolumeOptions.DriverConfig, &mount.Driver{})
+	isLocal := driver.Name == "" || driver.Name == "local"
+	asksForPlain := isLocal && len(driver.Options) == 0
 	v, err := s.volumes.InspectVolume(ctx, m.Source)
 	if cerrdefs.IsNotFound(err) && m.Source != "" && asksForPlain {
 		v, err = s.volumes.CreateVolume(ctx, m.Source, m.VolumeOptions.Labels)

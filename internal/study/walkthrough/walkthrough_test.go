@@ -112,7 +112,8 @@ func TestWays(t *testing.T) {
 	steps := run(t, requestLesson)
 	describe := func(step Step, entry string) string {
 		var ways []string
-		for _, way := range step.Entries[slices.IndexFunc(step.Entries, func(e Entry) bool { return e.Name == entry })].Ways {
+		i := slices.IndexFunc(step.Entries, func(e Entry) bool { return e.Name == entry })
+		for _, way := range step.Entries[i].Ways {
 			hops := strings.Join(slices.Concat(way.There, []string{":"}, way.Back), "")
 			ways = append(ways, strings.ReplaceAll(hops, "node", ""))
 		}
@@ -120,7 +121,8 @@ func TestWays(t *testing.T) {
 		return strings.Join(ways, " ")
 	}
 	// "12:21" is a request through node1 to node2, and its reply through node2 and node1.
-	const whole, repaired = "12:21 13:31 | 23:32 2:2 | 32:23 3:3 | 42:24 43:34", "12:21 14:41 | 24:42 2:2 | 3: | 42:24 4:4"
+	const whole = "12:21 13:31 | 23:32 2:2 | 32:23 3:3 | 42:24 43:34"
+	const repaired = "12:21 14:41 | 24:42 2:2 | 3: | 42:24 4:4"
 	want := []string{
 		"Every node has the port: " + whole,
 		"A node without a replica answers too: " + whole,

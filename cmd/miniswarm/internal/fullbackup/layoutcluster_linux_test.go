@@ -264,7 +264,9 @@ func (c *layoutCluster) backUp() ([]byte, Result) {
 	}
 	handle(api.VolumeContents, volumearchive.Inspect)
 	handle(api.ExportVolume, volumearchive.Export)
-	handle(api.Backup, func(_ volumearchive.Leader, w http.ResponseWriter, _ *http.Request) error { return c.writeState(w) })
+	handle(api.Backup, func(_ volumearchive.Leader, w http.ResponseWriter, _ *http.Request) error {
+		return c.writeState(w)
+	})
 	handle(api.ImageVolumes, func(_ volumearchive.Leader, w http.ResponseWriter, _ *http.Request) error {
 		return json.NewEncoder(w).Encode(map[string][]string{})
 	})

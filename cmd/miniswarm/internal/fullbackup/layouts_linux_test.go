@@ -26,7 +26,8 @@ import (
 //	machine    the namespace, its volume host, and what replicas write and read
 //	engine     a fake Docker Engine
 
-var layoutSeeds = flag.Int("seeds", 0, "number of seeds for the layout test; 0 means 40, or 1000 with MINISWARM_TEST_ALL")
+var layoutSeeds = flag.Int("seeds", 0,
+	"number of seeds for the layout test; 0 means 40, or 1000 with MINISWARM_TEST_ALL")
 
 func layoutCount() int {
 	switch {
