@@ -54,7 +54,7 @@ func (a *Accounts) ExplainInGroup(g Group, i int, now time.Time) Decision {
 		among = fmt.Sprintf("the values of %s (%s has %q)", d.Spread[0], nd.name(), value)
 	}
 	d.Why = fmt.Sprintf("it is one of %d tasks that were placed together and divided among %s; "+
-		"had it been the only new task, it would have gone to %s", g.N, among, a.byID[alone].name())
+		"ranking the nodes again for it would have chosen %s", g.N, among, a.byID[alone].name())
 	if d.Uneven = group.Decision.Uneven; d.Uneven != nil {
 		d.Why += fmt.Sprintf(". Swarm's rule was uneven: %s, which the strategy even avoids", d.Uneven)
 	}

@@ -52,7 +52,8 @@ type taskDetails struct {
 	MoreCandidates int                    `json:"moreCandidates"`
 	// Walk is set if the task's node does not rank first because the task was placed with others. It has the first of
 	// the nodes that they went to, in the order of the ranking that served them all.
-	Walk []scheduler.Choice `json:"walk,omitempty"`
+	Walk     []scheduler.Choice `json:"walk,omitempty"`
+	MoreWalk int                `json:"moreWalk"`
 }
 
 type nodeDetails struct {
@@ -99,7 +100,8 @@ func (m *moment) taskDetails(id, nodeFilter string) any {
 		d.Answer = why.Task + " is new, and the scheduler has not placed it yet."
 	}
 	if batch != nil && ranksBehind(why) {
-		d.Walk, d.Second = batch.Winners, ""
+		d.Walk, d.MoreWalk = batch.Winners, batch.WinnerNodes-len(batch.Winners)
+		d.Second = ""
 	}
 	switch {
 	case !why.AsDecided && d.Task.NodeID != "":

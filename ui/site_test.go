@@ -104,7 +104,7 @@ func siteAgreesWithTheBinary(t *testing.T, dir string) {
 	b.click(".notice button", "First lesson")
 	b.click("#lesson nav button", "Routing mesh")
 	b.see(".note", "Port 80 leads to")
-	b.wait("location.hash = 'request&step=1'; return true")
+	b.wait("location.hash = 'request&step=2'; return true")
 	b.see("#request", "client → node4")
 	b.wait("return document.querySelectorAll('#way .line').length === 4")
 	b.wait("location.hash = '1-spread'; return true")

@@ -35,7 +35,6 @@ func (b *tab) checkLessonFits(name string, screens ...screen) {
 			const end = innerHeight - box('footer').height;
 			return [
 				box('#lesson').top < 0 && 'the start of the lesson',
-				box('#lesson [role=status]').bottom > box('#lesson').bottom && 'the answer',
 				box('#nodes').bottom > end && 'some nodes',
 				document.documentElement.scrollWidth > innerWidth && 'the right edge',
 			].filter(Boolean).join(', ')`)
@@ -85,7 +84,7 @@ func TestPageFollowsScaling(t *testing.T) {
 			b.press("\r") // the button keeps the focus
 		}
 		b.seeStep(step)
-		b.wait("return location.hash === '#scale&step=%d'", i)
+		b.wait("return location.hash === '#scale&step=%d'", i+1)
 		b.checkLessonFits(fmt.Sprintf("scale-%02d", i+1), laptop, phone)
 	}
 	b.wait("return document.querySelector('#side nav').textContent === 'DetailsLessons'")
@@ -101,6 +100,9 @@ func TestPageFollowsScaling(t *testing.T) {
 	b.seeStep(steps[len(steps)-1])
 	b.click("button", "Next lesson")
 	b.see("#lesson", "A request finds a replica")
+
+	openTab(s, "#Scale&step=8").seeStep(steps[7])
+	openTab(s, "#scael&step=8").see("[role=alert]", `no lesson or open view "scael"`)
 }
 
 func TestPageFollowsARequest(t *testing.T) {

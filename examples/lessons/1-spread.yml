@@ -24,8 +24,9 @@ questions:
     expect: 2, 1, 1
     explanation: >-
       The scheduler ranks the nodes. The one with the fewest tasks of the service comes first, so that the loss of a
-      machine costs few replicas. After three tasks all nodes are equal again, and the lowest number wins. Docker Swarm,
-      which miniswarm imitates, decides such a tie by chance. Select a task to see why it is on its node.
+      machine costs few replicas. After three tasks all nodes are equal again, and the lowest node id wins; here node1
+      has it. Docker Swarm, which miniswarm imitates, decides such a tie by chance. Select a task to see why it is
+      on its node.
   - at: 20s
     answer_at: 35s
     ask: >-
@@ -37,7 +38,7 @@ questions:
     where: web.5
     expect: node2
     explanation: >-
-      node1 already has two tasks of `web`. node2 and node3 have one each and nothing else, so the lower number wins.
+      node1 already has two tasks of `web`. node2 and node3 have one each and nothing else, so the lower id wins.
       Docker Swarm could choose either.
   - at: 40s
     answer_at: 55s
@@ -50,8 +51,7 @@ questions:
     expect: node3
     explanation: >-
       When nodes have the same number of tasks of the service, the one with the fewest tasks of all services wins. That
-      is the ranking: tasks of this service, then all tasks, then the node's number. How busy a machine is plays no
-      part.
+      is the ranking: tasks of this service, then all tasks, then the id. How busy a machine is plays no part.
   - at: 60s
     answer_at: 75s
     ask: >-

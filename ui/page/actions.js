@@ -61,7 +61,8 @@ export async function openSource(id, options = {}) {
       ? { id, kind: 'lesson', title: lesson.title, canChange: false }
       : catalog.sources.find(s => s.id === id) ?? catalog.sources[0];
     set({ ...sourceState(), catalog, source, lesson, step, tab: 'details', playing: source.kind === 'live' });
-    set({ ...lesson?.steps && { step: Math.max(0, step) }, ...begin });
+    if (lesson?.steps) set({ step: Math.max(0, step - 1) }); // the page and its address count from 1
+    set({ ...begin });
     replacesAddress = fromAddress;
     if (source.kind !== 'sandbox') writeAddress();
     document.title = `${source.title.replaceAll('`', '')} · miniswarm`;
@@ -210,7 +211,9 @@ function show(step) {
   const walkthrough = lessonStep();
   if (walkthrough) {
     set({ sentTo: walkthrough.entry ? [walkthrough.entry] : [] });
-    history.replaceState(null, '', `#${state.source.id}&step=${state.step}`);
+    const fragment = `#${state.source.id}&step=${state.step + 1}`;
+    // Browsers limit how often the address may change, and a held key repeats at the last step.
+    if (fragment !== location.hash) history.replaceState(null, '', fragment);
   }
   if (state.prediction && !state.revealed && state.step === lastStep()) {
     const selection = state.lesson?.parts?.[state.part].show;

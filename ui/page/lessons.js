@@ -74,7 +74,7 @@ function questionView(lesson) {
   const part = parts[state.part];
   const finished = revealed && state.part === parts.length - 1;
   const right = prediction === part.answer;
-  return h('section', { id: 'lesson', key: state.part, tabindex: -1, class: revealed && 'revealed' },
+  return h('section', { id: 'lesson', tabindex: -1, class: revealed && 'revealed' },
     h('p.context', {}, `Lesson ${number}: ${title} · question ${state.part + 1} of ${parts.length}`),
     h('p.situation', {}, prose(part.situation)),
     h('h2', {}, prose(part.question)),

@@ -20,10 +20,11 @@ export async function openAddress() {
   const fragment = location.hash.slice(1);
   const [, link, step = -1] = /^(.*?)(?:&step=(\d{1,9}))?$/s.exec(fragment) ?? [];
   if (!link.includes('=')) {
-    await openSource(link, { fromAddress: true, step: Number(step) });
+    const id = link.toLowerCase();
+    await openSource(id, { fromAddress: true, step: Number(step) });
     if (inBrowser && !fragment) set({ tab: 'lessons', welcome: true });
-    else if (fragment && state.source.id && state.source.id !== link && !signal.aborted) {
-      showError('This view is no longer open. If it was a recording, open its file again.');
+    else if (fragment && state.source.id && state.source.id !== id && !signal.aborted) {
+      showError(`There is no lesson or open view "${id}". If it was a recording, open its file again.`);
     }
     return;
   }

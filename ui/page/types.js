@@ -124,6 +124,7 @@
  * @property {Candidate[]} [candidates]
  * @property {number} moreCandidates
  * @property {{node_id: string, hostname?: string, tasks: number}[]} [walk]
+ * @property {number} moreWalk
  *
  * @typedef {{kind: 'node', node: ClusterNode, volumes: Volumes}} NodeDetails
  *

@@ -32,7 +32,7 @@ export function whyView(details) {
     h('h3', {}, '1. Filters exclude nodes'),
     filterCounts(details),
     h('h3', {}, '2. The rest are ranked', placedAt >= 0 && ', with the values at that time'),
-    details.walk && walkView(details.walk),
+    details.walk && walkView(details.walk, details.moreWalk),
     details.nodes > 12 && input({
       type: 'search', placeholder: 'Why not on node…', 'aria-label': 'Show only these nodes', value: state.nodeFilter,
     }, nodeFilter => {
@@ -48,12 +48,13 @@ export function whyView(details) {
 
 /**
  * Explains why a node that does not rank first was chosen.
- * @param {NonNullable<TaskDetails['walk']>} walk
+ * @param {NonNullable<TaskDetails['walk']>} walk @param {number} others The nodes that it leaves out.
  */
-const walkView = walk => h('div.callout', { id: 'walk' }, h('b', {}, 'Why not rank 1?'),
+const walkView = (walk, others) => h('div.callout', { id: 'walk' }, h('b', {}, 'Why not rank 1?'),
   'The table ranks the nodes again for this task, but the scheduler ranked them only once for all new tasks. ',
-  'It went down that ranking, stayed with a node until the next one was better, and then went round robin: ',
-  walk.map(({ node_id, hostname, tasks }) => `${hostname ?? node_id} got ${tasks}`).join(', '), '.');
+  'It stays with a node until the next one is better, and goes round robin if it reaches the end. In that order, ',
+  walk.map(({ node_id, hostname, tasks }) => `${hostname ?? node_id} got ${tasks}`).join(', '),
+  others > 0 && `, and ${count(others, 'more node')} the rest`, '.');
 
 /**
  * Shows how many nodes are left after each filter that excluded some.

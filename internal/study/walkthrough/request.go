@@ -46,15 +46,15 @@ func followRequest() ([]Step, error) {
 	s.stage = "Any node"
 	add(Step{
 		Title: "Every node has the port", Entry: "node2", Source: "ingress/plan/publishedports.go",
-		Text: "The service `prime` has two replicas, and publishes port 80. Every node's kernel has a table that leads " +
-			"from that port to all replicas: this is the routing mesh. The node to which a client connects is the " +
-			"entry node. It gives each new connection to the next replica in its table, even if it has one itself.",
+		Text: "node1 is the only manager. The others, the workers, run two replicas of `prime`, which publishes " +
+			"port 80. On every node, Linux has a table that leads from that port to all replicas: the routing mesh. " +
+			"The entry node, to which a client connects, gives each connection to the next replica in its table.",
 	})
 	add(Step{
 		Title: "A node without a replica answers too", Entry: "node4", Source: "ingress/nft/rules.go",
-		Text: "Nothing of `prime` runs on node4, but it has the same table. Its kernel changes the packet's " +
-			"destination to the replica's address, and sends it to that node through a VXLAN tunnel. " +
-			"node1, the only manager and so the leader, takes no part: a manager is not a load balancer.",
+		Text: "Nothing of `prime` runs on node4, but it has the same table. Linux changes the packet's " +
+			"destination to the replica's address, and wraps it in a packet for that replica's node: a VXLAN tunnel. " +
+			"The request need not pass the manager, which forwards like any other node.",
 	})
 	add(Step{
 		Title: "The reply takes the same way back", Entry: "node4", Source: "ingress/plan/build.go",
@@ -75,10 +75,9 @@ func followRequest() ([]Step, error) {
 	add(Step{
 		Title: "Without a manager, nothing is repaired", Entry: "node4", Source: "ingress/deadpeers.go",
 		Text: "Now node3 dies too. The workers ping each other, and take its replica out of their tables. But nobody " +
-			"replaces `prime.2`, and a container that crashed would not be restarted. Three managers would have " +
-			"survived the loss of one.",
-		Swarm: "Nothing is replaced either. Its nodes tell each other of dead nodes and containers by gossip. In " +
-			"miniswarm, only the crashed container's own node would stop using it.",
+			"replaces `prime.2`, though the manager's last count still says 2/2. If only a container crashed, it " +
+			"would not be restarted, and other nodes would keep sending to it. Three managers survive the loss of one.",
+		Swarm: "Nothing is replaced either, but the nodes also tell each other of a crashed container.",
 	})
 
 	s.stage = "Dead entry node"
@@ -86,7 +85,7 @@ func followRequest() ([]Step, error) {
 	add(Step{
 		Title: "A dead entry node answers nobody", Entry: "node3", Source: "ingress/plan/doc.go",
 		Text: "The manager is back, and has replaced `prime.2` on node4. The service is whole, but a client that knows " +
-			"only node3's address gets no reply. The mesh begins at the entry node, and no other node takes over its address.",
+			"only node3's address gets no reply. No other node takes over that address.",
 	})
 	add(Step{
 		Title: "An external load balancer cures that", Entry: Balancer, Source: "ingress/lb/health.go",

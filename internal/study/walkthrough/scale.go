@@ -20,7 +20,7 @@ var scaleLesson = Lesson{
 	ID:       "scale",
 	Title:    "What `service scale` does",
 	Summary:  "From the command through Raft, the scheduler and the agents to the routing tables.",
-	Exercise: "Scale `prime` to 5. Which tasks does the orchestrator keep?",
+	Exercise: "Scale `prime` to 5. How many replicas does each node keep?",
 	Run:      followScaling,
 }
 
@@ -70,7 +70,7 @@ func (s *scaling) commit() {
 		Title: "Managers keep the cluster's state in a log", Source: "raftstore/doc.go",
 		Text: "Three machines, called nodes, run four copies of the service `prime`, its replicas. All three are " +
 			"managers. One, the leader, appends every change to a log, and the others copy it by the Raft protocol. " +
-			"Raft is a model in this lesson. The later stages show what miniswarm's real code decides.",
+			"Here, Raft is a simplified model. The later stages show what miniswarm's real code decides.",
 	})
 
 	s.do(scenario.Event{Disconnect: []string{"node1"}})
@@ -194,7 +194,8 @@ func describeTurn(ranking []scheduler.Choice, earlier []int, rank int) string {
 	case len(earlier) == 0:
 		return chosen.Hostname + " ranks first. It keeps getting tasks until the next node in the ranking has fewer."
 	case slices.Contains(earlier, len(ranking)-1):
-		return "The last node in the ranking has had its turn, so the remaining tasks go round robin."
+		return "The last node in the ranking has had its turn. The remaining tasks go round robin: one for each node " +
+			"in the order of the ranking, again and again."
 	case earlier[len(earlier)-1] == rank:
 		next := ranking[rank+1]
 		return fmt.Sprintf("%s had %d, and the next in the ranking, %s, had %d. That is not fewer, so %[1]s keeps its turn.",
@@ -209,9 +210,10 @@ func describeTurn(ranking []scheduler.Choice, earlier []int, rank int) string {
 var agentTexts = map[swarm.TaskState]string{
 	swarm.TaskStateAccepted: "Each agent compares the two states, takes one step that brings them closer, and reports " +
 		"the result to the leader. It repeats that until they are equal. The first step only accepts the task.",
-	swarm.TaskStatePreparing: "The agent asks its Docker Engine for the networks and the image, and creates the container.",
-	swarm.TaskStateReady: "The container exists, but does not run. In a rolling update, the desired state is `ready` at " +
-		"first, and the agent waits here until the old task has stopped.",
+	swarm.TaskStatePreparing: "The agent (`agent/runner.go`) asks its Docker Engine for the networks and the image, " +
+		"and creates the container.",
+	swarm.TaskStateReady: "The container exists, but does not run. In an update that stops the old task first, " +
+		"the desired state is `ready` until that has stopped, so the agent waits here.",
 	swarm.TaskStateStarting: "The agent starts the container. If it has a health check, the task stays in this state " +
 		"until the check passes.",
 	swarm.TaskStateRunning: "Observed and desired state are equal, so the agent only watches the container. If it " +
@@ -286,7 +288,7 @@ func (s *scaling) route() {
 		Title: "Running tasks enter every node's routing table", Source: "manager/dispatcher/meshtable.go",
 		Text: "The leader sends all nodes the addresses of the tasks that are ready for requests. Those that are " +
 			"still starting on " + slowNode + " are in no table, so no request reaches them too early.",
-		Swarm: "Nodes tell each other of their tasks by gossip, without the leader.",
+		Swarm: "Nodes tell each other of their tasks directly, by gossip, without the leader.",
 	})
 	s.advance(func(*cluster.Task) bool { return true })
 	add(Step{

@@ -141,9 +141,8 @@ func measureLoads(e *cmdenv.Env, c *cli.Context, s *scenario.Scenario, loads sce
 		cost, err := sizing.CostOf(series.Points, now.Running)
 		if errors.Is(err, sizing.ErrNotServed) {
 			return fmt.Errorf("cannot measure the cost of a request: it is unknown how many %s has served, because "+
-				"requests waited or failed, or clients kept their connections; give the cost with --cost, such as "+
-				"--cost 5ms, or send it a lighter load, through its domain or with a new connection for each request",
-				name)
+				"requests took over half a second or failed, or clients kept their connections; give the cost with "+
+				"--cost, such as --cost 5ms, or, if it was overloaded, send it a lighter load", name)
 		} else if err != nil {
 			return fmt.Errorf("cannot measure the cost of a request: %s has had too little traffic in the last %.0f "+
 				"minutes; send it %d requests or more, over %d per second through its domain or over %g per second "+
