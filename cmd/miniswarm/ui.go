@@ -29,7 +29,7 @@ func uiCommand(e *cmdenv.Env) *cli.Command {
 		Usage:     "Monitor and explore a cluster in a web browser",
 		ArgsUsage: "[RECORDING]",
 		Category:  cmdenv.GroupTools,
-		Description: `The web UI shows where tasks run and why, previews changes, and has twelve lessons.
+		Description: `The web UI shows where tasks run and why, previews changes, and has lessons.
 It shows the cluster of this manager, a file from "miniswarm record", or a
 sandbox: a simulated cluster that needs neither root nor Docker.
 
