@@ -53,6 +53,35 @@ func TestAnUpdateBesideAnEarlierVersionIsNotedAsUnchecked(t *testing.T) {
 	}
 }
 
+// The service does not change here, so only its tasks can make the leader tell the node again.
+func TestAReplicaIsSparedWhileNoOtherRuns(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.back(swarm.ResolutionModeVIP)
+		a := w.connectWithHello("n1", protocol.Hello{DataPlane: true, Readiness: true})
+		defer a.close()
+		expect := func(when string, want bool) {
+			a.locked(func() {
+				if got := a.readiness["new"].Spared; got != want {
+					t.Errorf("%s, the node is told that the replica is spared: %t", when, got)
+				}
+			})
+		}
+		w.assignBack("old", "n1", "10.0.1.5")
+		a.report("old", swarm.TaskStateRunning)
+		w.assignBack("new", "n1", "10.0.1.6")
+		notReady := swarm.TaskStatus{
+			State: swarm.TaskStateStarting, Err: "not ready", ContainerStatus: &swarm.ContainerStatus{PID: 7},
+		}
+		w.commit(cluster.PatchTask("new", cluster.TaskPatch{Status: &notReady}))
+		time.Sleep(time.Second)
+		expect("beside another replica", false)
+
+		w.commit(cluster.RemoveOf(w.task("old")))
+		time.Sleep(time.Second)
+		expect("as the only one", true)
+	})
+}
+
 // serveObservation responds for a replica on n1 that listens on an exposed port, if the leader asks.
 func serveObservation(w *world, requested func() string, port int) {
 	served := ""

@@ -34,3 +34,16 @@ func TestDetailsOfAReportAreStoredFromTheirLevelOn(t *testing.T) {
 		})
 	}
 }
+
+func TestATaskListensOnlyIfItsNodeSaysSo(t *testing.T) {
+	level := cluster.FeatureListensUnhealthy.Level
+	for _, c := range []struct {
+		level            cluster.FeatureLevel
+		reported, stored bool
+	}{{level, true, true}, {level, false, false}, {level - 1, true, false}} {
+		got := storable(c.level, &cluster.StatusDetails{ListensUnhealthy: c.reported})
+		if got.ListensUnhealthy != c.stored {
+			t.Errorf("level %d: a report of %t is stored as %t", c.level, c.reported, got.ListensUnhealthy)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -205,7 +206,8 @@ type fakeAgent struct {
 	trust        []protocol.Trust  // the trusted roots that were sent
 	certificates []*protocol.Sites
 	logKeeping   []protocol.LogKeeping
-	ahead        time.Duration // of the node's clock before the leader's
+	readiness    map[string]protocol.Readiness // by task
+	ahead        time.Duration                 // of the node's clock before the leader's
 }
 
 // pipeWriter is a ResponseWriter whose connection is one end of a pipe.
@@ -236,16 +238,17 @@ func (w *world) connectWithHello(nodeID string, hello protocol.Hello) *fakeAgent
 func (w *world) connectWith(nodeID string, first protocol.FromAgent) *fakeAgent {
 	server, client := net.Pipe()
 	a := &fakeAgent{
-		w:        w,
-		conn:     client,
-		out:      make(chan protocol.FromAgent, 1024),
-		ended:    make(chan struct{}),
-		tasks:    map[string]swarm.TaskState{},
-		mesh:     map[string]protocol.MeshService{},
-		acks:     true,
-		peers:    map[string]protocol.Peer{},
-		drivers:  map[string]string{},
-		payloads: map[string]string{},
+		w:         w,
+		conn:      client,
+		out:       make(chan protocol.FromAgent, 1024),
+		ended:     make(chan struct{}),
+		tasks:     map[string]swarm.TaskState{},
+		mesh:      map[string]protocol.MeshService{},
+		acks:      true,
+		peers:     map[string]protocol.Peer{},
+		drivers:   map[string]string{},
+		payloads:  map[string]string{},
+		readiness: map[string]protocol.Readiness{},
 	}
 	ctx, cancel := context.WithCancel(w.t.Context())
 	a.stop = cancel
@@ -323,6 +326,7 @@ func (a *fakeAgent) read(in *bufio.Reader) {
 			a.managers = m.Managers
 		case m.Assignments != nil:
 			a.drained = append(a.drained, m.Assignments.Drained...)
+			maps.Copy(a.readiness, m.Assignments.Readiness)
 			if m.Assignments.Complete {
 				clear(a.tasks)
 				clear(a.payloads)

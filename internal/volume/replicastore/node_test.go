@@ -41,6 +41,8 @@ type node struct {
 	seeds       map[string]string // files by id
 	containers  map[string]container.InspectResponse
 	forgotten   map[string]bool // see restartEngine
+
+	inspectError error
 }
 
 func newNode(t *testing.T, target string) *node {
@@ -131,6 +133,9 @@ func (n *node) Create(_ context.Context, c *docker.Container) (string, error) {
 }
 
 func (n *node) Inspect(_ context.Context, id string) (container.InspectResponse, error) {
+	if n.inspectError != nil {
+		return container.InspectResponse{}, n.inspectError
+	}
 	if have, ok := n.containers[id]; ok {
 		return have, nil
 	}

@@ -12,6 +12,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/volume"
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
 )
 
 func TestWhatTheNextTaskGets(t *testing.T) {
@@ -210,12 +212,37 @@ func TestNoSecondWriter(t *testing.T) {
 		"revived":  func(n *node) { n.tasks[0].State = swarm.TaskStateFailed },
 		"leftover": func(n *node) { n.tasks = nil },
 		"starting": func(n *node) { n.end("a"); n.must(n.ready("other", "")) },
+		"stopped while an earlier daemon started it": func(n *node) {
+			n.end("a")
+			n.must(n.ready("other", ""))
+			n.tasks[1].Stopping = true
+			n.restart()
+		},
 	} {
 		n := newNode(t, "/data")
 		n.start("a", "")
 		change(n)
 		if err := n.ready("b", ""); !errors.Is(err, ErrInUse) {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestOnlyALastingErrorMakesAContainerAbsent(t *testing.T) {
+	for cause, isTemporary := range map[error]bool{
+		docker.ErrUnavailable: true, context.DeadlineExceeded: true, errors.New("the container is damaged"): false,
+	} {
+		n := newNode(t, "/data")
+		n.start("a", "")
+		n.restart()
+		n.inspectError = cause
+		if err := n.store.sync(t.Context()); (err != nil) != isTemporary {
+			t.Errorf("%v: the store reports %v", cause, err)
+		}
+		n.inspectError = nil
+		n.settle()
+		if isFound := len(n.store.mountsOfTask("a")) > 0; isFound != isTemporary {
+			t.Errorf("%v: the running container is found afterwards: %t", cause, isFound)
 		}
 	}
 }
