@@ -152,6 +152,20 @@ func TestRemove(t *testing.T) {
 	outdated, force := RemoveRequest{Outdated: true}, RemoveRequest{Nodes: []string{"b"}, Force: true}
 	copying := moved()
 	copying.Transfer = &cluster.VolumeTransfer{From: "B", To: "A", Kind: cluster.TransferCopy}
+	stopping := task("pg", "db", "A", swarm.TaskStateShutdown, swarm.TaskStateRunning)
+	oneOff := func(t cluster.Task) *cluster.Task {
+		t.ServiceID, t.Slot, t.OneOff = "", 0, &cluster.OneOff{}
+		return &t
+	}
+	namesake := up("b", "db")
+	namesake.ID = "SECOND"
+	var many objects
+	for i := range 21 {
+		many = append(many, up(fmt.Sprint("n", i), "db"))
+	}
+	movedToC, unrestored, withLeftover := moved(), moved(), moved()
+	movedToC.Outdated[0].MovedTo, unrestored.Outdated[0].Unrestored = "C", true
+	withLeftover.Leftovers = []cluster.VolumeLeftover{{Node: "A", Transfer: "t"}}
 	for name, c := range map[string]struct {
 		objects objects
 		req     RemoveRequest
@@ -227,6 +241,55 @@ func TestRemove(t *testing.T) {
 		},
 		"back to the old data":   {objects: objects{up("a", "db"), moved()}, req: force, current: "A"},
 		"the name is free again": {objects: objects{up("a"), up("b", "db"), moved()}},
+
+		"two nodes of one name": {objects: objects{up("b", "db"), namesake}, refusal: "--node SECOND"},
+		"too many to list":      {objects: many, refusal: "and more"},
+		"the choices name their users": {
+			objects: objects{up("a", "db"), up("b", "db"), service("pg", "db"), running("pg", "db", "A")},
+			refusal: "current, used by pg",
+		},
+		"beside a replica with another volume": {
+			objects: objects{up("a", "db"), service("pg", "other"), running("pg", "other", "A")},
+		},
+		"a one-off task": {
+			objects: objects{up("a", "db"), oneOff(*running("pg", "db", "A"))}, refusal: "used by a one-off task",
+		},
+		"a one-off task that stops": {objects: objects{up("a", "db"), oneOff(*stopping)}, refusal: "still stopping"},
+		"an update has replaced the mount": {
+			objects: objects{up("a", "db"), service("pg", "other"), stopping}, refusal: "still stopping",
+		},
+		"its service was just removed": {
+			objects: objects{up("a", "db"), running("pg", "db", "A")}, refusal: "still stopping",
+		},
+		"outdated, and a replica still runs there": {
+			objects: objects{up("a", "db"), up("b", "db"), moved(), service("pg", "db"), running("pg", "db", "A")},
+			req:     outdated, refusal: "still stopping",
+		},
+		"outdated, and only a one-off task ran there": {
+			objects: objects{up("a", "db"), up("b", "db"), moved(), oneOff(*ended("pg", "db", "A"))},
+			req:     outdated, current: "B",
+		},
+		"outdated, and a replica ran there with another volume": {
+			objects: objects{up("a", "db"), up("b", "db"), moved(), service("pg", "other"), ended("pg", "other", "A")},
+			req:     outdated, current: "B",
+		},
+		"outdated, and a transfer has left something there": {
+			objects: objects{up("a", "db"), up("b", "db"), withLeftover}, req: outdated, current: "B", marks: 1,
+		},
+		"a standby copy beside current data": {
+			objects: objects{up("b", "db"), up("c", "db"), &cluster.Volume{Name: "db", Copies: []cluster.SpareCopy{standby}}},
+			req:     RemoveRequest{Standby: true}, current: "B C",
+		},
+		"back to the old data, beside other data": {
+			objects: objects{up("a", "db"), up("b", "db"), up("c", "db"), moved()}, req: force, current: "A C",
+		},
+		"a lost node's, which was never restored from": {
+			objects: objects{up("a", "db"), down("b", "db"), up("c", "db"), unrestored}, req: force, current: "A C",
+		},
+		"a lost node's, to which nothing has moved": {
+			objects: objects{up("a", "db"), down("b", "db"), up("aa", "db"), movedToC}, req: force,
+			current: "AA C", marks: 1,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			snap, err := remove(t, stateOf(c.objects), c.req)
@@ -242,6 +305,9 @@ func TestRemove(t *testing.T) {
 			}
 			if got := strings.Join(snap.VolumeNodes("db"), " "); got != c.current || marks != c.marks {
 				t.Errorf("current on %q with %d marks, want %q with %d", got, marks, c.current, c.marks)
+			}
+			if v := snap.Volume("db"); v != nil && c.current == "" {
+				t.Errorf("the record stays: %+v", v)
 			}
 		})
 	}
@@ -281,6 +347,47 @@ func TestStandbyCopyOutlivesItsSourceWithoutRenewals(t *testing.T) {
 	}
 }
 
+func TestWhatFollowsFromARemoval(t *testing.T) {
+	type objects = []cluster.Object
+	const (
+		revived    = "The outdated copy on a counts as current from then on."
+		mayReturn  = "Node a is down and may have an outdated copy, which counts as current if it returns."
+		bReturns   = "If b returns, it reports the volume again."
+		notRenewed = "The standby copy on c stays, and is not renewed; --spare removes it."
+	)
+	on := func(node string) RemoveRequest { return RemoveRequest{Nodes: []string{node}, Force: true} }
+	fromA, onB := cluster.SpareCopy{Node: "C", From: "A"}, cluster.SpareCopy{Node: "B", From: "C"}
+	for name, c := range map[string]struct {
+		objects objects
+		req     RemoveRequest
+		want    []string
+	}{
+		"an outdated copy":           {objects{up("a", "db"), up("b", "db"), moved()}, on("b"), []string{revived}},
+		"on a node that is down":     {objects{down("a", "db"), up("b", "db"), moved()}, on("b"), []string{revived}},
+		"which was forgotten":        {objects{down("a"), up("b", "db"), moved()}, on("b"), []string{mayReturn}},
+		"on a node that was removed": {objects{up("b", "db"), moved()}, on("b"), nil},
+		"it has moved elsewhere":     {objects{down("a"), up("b", "db"), up("c", "db"), moved()}, on("c"), nil},
+		"only a standby copy goes": {
+			objects{down("a"), up("b", "db"), moved(onB)}, RemoveRequest{Standby: true}, nil,
+		},
+		"other data supersedes it": {
+			objects{up("a", "db"), down("b", "db"), up("c", "db"), moved()}, on("b"), []string{bReturns},
+		},
+		"the same with a forgotten copy": {
+			objects{down("a"), down("b", "db"), up("c", "db"), moved()}, on("b"), []string{bReturns},
+		},
+		"a standby copy":       {objects{up("a"), up("b", "db"), up("c"), moved(standby)}, on("b"), []string{notRenewed}},
+		"of another node":      {objects{up("a"), up("b", "db"), up("c"), up("d", "db"), moved(standby)}, on("d"), nil},
+		"from before the move": {objects{up("a", "db"), up("b", "db"), up("c"), moved(fromA)}, on("a"), nil},
+	} {
+		snap := stateOf(c.objects).Snapshot()
+		got, err := Choose(snap, Of(snap, now, "db"), "db", c.req)
+		if err != nil || !slices.Equal(got.Notes, c.want) {
+			t.Errorf("%s: got %q, %v, want %q", name, got.Notes, err, c.want)
+		}
+	}
+}
+
 func TestRemovalNamesTheHostDirectory(t *testing.T) {
 	for state, want := range map[State]string{
 		Outdated: "That includes the directory /srv/app on a, with all its files.",
@@ -290,6 +397,9 @@ func TestRemovalNamesTheHostDirectory(t *testing.T) {
 			Labels: map[string]string{cluster.LabelCreateFolder: "true"}}
 		if got := consequences(e, nil); !slices.Equal(got, []string{want}) {
 			t.Errorf("%s: got %q", state, got)
+		}
+		if e.Labels = nil; e.HostDirectory() != "" {
+			t.Errorf("%s: a device of the user's counts as a directory that miniswarm created", state)
 		}
 	}
 }
