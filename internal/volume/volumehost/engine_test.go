@@ -29,6 +29,8 @@ type fakeEngine struct {
 	// onPause is called when a container has been paused, onCreate when a volume has been made. They hold the lock.
 	onPause  func(id string)
 	onCreate func()
+	// onList is called before the containers are listed. It holds the lock too.
+	onList func()
 
 	mu         sync.Mutex
 	info       system.Info
@@ -103,6 +105,9 @@ func newFakeEngine(t *testing.T) *fakeEngine {
 		return 200, nil
 	})
 	handle("GET /containers/json", func(*http.Request, string) (int, any) {
+		if e.onList != nil {
+			e.onList()
+		}
 		var all []container.Summary
 		for _, id := range slices.Sorted(maps.Keys(e.containers)) {
 			c := e.containers[id]

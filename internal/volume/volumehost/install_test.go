@@ -107,6 +107,9 @@ func TestCrashWhileUsersDirectoryIsReplaced(t *testing.T) {
 			}
 			w.b.stop()
 			w.expect(w.root, files{"srv/app/f": want})
+			if w.b.place.hasArrivedAt(w.dir) {
+				t.Error("a later move may delete the user's directory")
+			}
 		})
 	}
 }

@@ -53,6 +53,9 @@ func TestMove(t *testing.T) {
 	if got := w.info("b").Labels["stack"]; got != "shop" {
 		t.Errorf("the label is %q", got)
 	}
+	if got := w.b.volumeNames(); len(got) != 1 {
+		t.Errorf("the target has the volumes %q", got)
+	}
 
 	// A new leader repeats the step, when the replica has written already.
 	w.b.run("db.2")

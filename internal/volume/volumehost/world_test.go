@@ -39,6 +39,8 @@ type testNode struct {
 	place    place
 	host     *Host
 	space    func(dir string) (diskspace.Space, error)
+
+	disposable func(ctx context.Context, volume string) bool
 }
 
 var (
@@ -79,7 +81,7 @@ func openEngine(t *testing.T, address string) docker.CopyEngine {
 func (n *testNode) restart() {
 	n.stop()
 	h := New(openEngine(n.t, n.address), n.stateDir, slog.New(slog.DiscardHandler))
-	n.host, h.Space = h, n.space
+	n.host, h.Space, h.Disposable = h, n.space, n.disposable
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = h.Run(ctx) })
