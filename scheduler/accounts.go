@@ -62,8 +62,6 @@ type node struct {
 	id  string
 	num int32
 	obj *cluster.Node // nil if only its tasks have been observed
-	// ready is the result of the first filter: the state is READY and the availability is active.
-	ready bool
 	// cpu and mem are what the node has.
 	cpu, mem int64
 	// usedCPU and usedMem are the reservations of the tasks on it.
@@ -167,7 +165,6 @@ func (a *Accounts) SetNode(n *cluster.Node) {
 	nd := a.openNode(n.ID)
 	old := nd.obj
 	nd.obj = n
-	nd.ready = n.State() == swarm.NodeStateReady && availability(n) == swarm.NodeAvailabilityActive
 	nd.cpu, nd.mem = n.Description.Resources.NanoCPUs, n.Description.Resources.MemoryBytes
 	nd.setGenericCapacity(n.Description.Resources.GenericResources)
 	a.noteChange(nd)
@@ -195,7 +192,7 @@ func (a *Accounts) RemoveNode(id string) {
 	if nd == nil || nd.obj == nil {
 		return
 	}
-	nd.obj, nd.ready, nd.cpu, nd.mem = nil, false, 0, 0
+	nd.obj, nd.cpu, nd.mem = nil, 0, 0
 	nd.setGenericCapacity(nil)
 	a.noteChange(nd)
 	a.orderStale = true

@@ -141,7 +141,7 @@ func (d *requirements) whatIfsAgainst(t *cluster.Task, nd *node) []whatIf {
 // whatIfFor returns the change with which an excluded node passes all filters.
 func (d *requirements) whatIfFor(t *cluster.Task, nd *node) whatIf {
 	n, task := *nd.obj, *t
-	c, name, r := whatIf{node: &n, task: &task}, nd.name(), &d.eligible.rules
+	c, name, r := whatIf{node: &n, task: &task}, nd.name(), d.rules
 	task.Spec.Placement = new(*cmp.Or(t.Spec.Placement, &swarm.Placement{}))
 	if n.State() != swarm.NodeStateReady {
 		n.Status.State, n.Status.Message = swarm.NodeStateReady, ""
@@ -161,7 +161,7 @@ func (d *requirements) whatIfFor(t *cluster.Task, nd *node) whatIf {
 		}
 	}
 	c.meetConstraints(r.constraints, name)
-	if _, ok, _ := r.platformResult(&n); !ok && len(r.platforms) > 0 {
+	if FilterPlatform.excludes(d, nd) {
 		task.Spec.Placement.Platforms = nil
 		if have := n.Description.Platform; have == (swarm.Platform{}) {
 			c.assume(1, "%s reported a platform that the image supports", name)
@@ -174,11 +174,11 @@ func (d *requirements) whatIfFor(t *cluster.Task, nd *node) whatIf {
 		c.assume(1, "%s served published ports and overlay networks "+
 			"(in the real cluster, 'miniswarm doctor --all' says why it does not)", name)
 	}
-	if r.firstNotAllowed(&n) != filterNone {
+	if !cluster.Allowed(&n).Covers(r.needs) {
 		c.setLabel(cluster.LabelAllow, r.needs.String())
 		c.assume(1, "%s allowed %s", name, r.needs)
 	}
-	if _, ok, _ := d.portResult(nd); !ok {
+	if FilterHostPort.excludes(d, nd) {
 		task.Endpoint = nil
 		c.assume(1, "the service published no port in host mode")
 	}

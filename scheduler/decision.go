@@ -154,7 +154,7 @@ func (p *groupPlacement) summarize(d *Decision, g Group, now time.Time) {
 	case p.a.strategy == Even:
 		d.Strategy = Even
 	case d.Placed > 1:
-		d.Uneven, _, _ = findUneven(&p.eligible.root, p.eligible.rules.spread)
+		d.Uneven, _, _ = findUneven(&p.eligible.root, p.rules.spread)
 	}
 	if !p.passed {
 		d.Examined = d.Nodes

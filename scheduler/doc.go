@@ -2,37 +2,27 @@
 //
 // The package is pure: it does no I/O, reads no clock, starts no goroutine and draws no random numbers.
 //
-// # How a group of tasks is placed
+// # Terms
 //
-// [Accounts.Place] places a group of interchangeable tasks (same service, same spec version) as Docker Swarm does:
+//   - A group is a number of interchangeable tasks: same service, same spec version.
+//   - A candidate is a node that passes all filters. It is full when it would fail one for a further task.
+//   - Placement preferences, such as spread=node.labels.zone, arrange the nodes in a tree. A branch has the nodes with
+//     one value of a label, and a leaf is a branch at the last level. Without preferences, all nodes are in one leaf.
+//   - To book a task is to count it on its node before it is stored.
 //
-//  1. Filters exclude nodes, in this order: ready, resource, plugin, constraint, platform, data plane, the three for
-//     privileged containers, devices and GPUs, feature level, host port, max replicas per node ([Filter]). Swarm does
-//     not have data plane and the four after it. If no node is left, the explanation has Swarm's text and counts for
-//     each node the first filter that failed.
-//  2. The remaining nodes are ranked by the number of tasks of this service, then by the number of all tasks, then by
-//     node id. Nodes on which this service failed five times within five minutes come last. Swarm decides a tie by
-//     chance; here equal inputs give equal results.
-//  3. Placement preferences split the nodes into branches by label, and tasks are spread over the branches first.
-//  4. Within a branch, the best node gets tasks until the next one is better, and so on. After the last node, the
-//     remaining tasks go round robin over all nodes that still pass. That can leave the nodes [Uneven].
+// # How a group is placed
 //
-// Without preferences, the default strategy comes down to this:
+// [Accounts.Place] places a group as Docker Swarm does:
 //
-//	nodes := those that pass all filters, best first
-//	for each node, while tasks are left:
-//		give it tasks until it is full or the next node is better; the last node gets one
-//	while tasks are left and some node has capacity:
-//		give one task to each such node
+//  1. Filters exclude nodes, for example those that are not ready or lack resources (filter.go).
+//  2. The candidates are ranked by the number of tasks of this service, then by the number of all tasks, then by
+//     node id (rank.go). Nodes on which this service failed five times within five minutes come last. Swarm decides a
+//     tie by chance; here equal inputs give equal results.
+//  3. The tasks are divided among the branches (spread.go).
+//  4. Within a leaf, the best node gets tasks until it is full or the next one is better, and so on. After the last
+//     node, the remaining tasks go round robin over all nodes (fill.go). That can leave the nodes [Uneven].
 //
-// These files have the algorithm, starting from Place in place.go:
-//
-//   - Step 1: rules.go and filter.go for what a node is, requirements.go for what it has free.
-//   - Step 2: rank.go.
-//   - Step 3: tree.go and spread.go.
-//   - Step 4: fill.go.
-//
-// reference_test.go has the same algorithm without any optimization. Property tests require equal decisions of both.
+// plain_test.go has this algorithm without any optimization. Property tests require equal decisions of both.
 //
 // # Other strategies
 //

@@ -22,7 +22,9 @@ const maxEligible = 16
 type eligibleNodes struct {
 	key   string
 	rules rules
-	root  branch
+	// filters are those that apply to the rules and depend only on the description.
+	filters []*filter
+	root    branch
 	// positions has the position of each node, by node number.
 	positions []position
 	// excluded counts the nodes that are not members, by the first filter that excludes them.
@@ -35,9 +37,7 @@ type eligibleNodes struct {
 type position struct {
 	leaf *leaf
 	rank int32
-	// static is the first filter that the node's own description fails, filterNone if it passes them.
-	static Filter
-	// fails is the filter that excludes the node: ready, or else static.
+	// fails is the first of these filters that the node fails, filterNone if it passes them.
 	fails Filter
 }
 
@@ -122,6 +122,12 @@ func (a *Accounts) eligibleFor(t *cluster.Task) *eligibleNodes {
 func (v *eligibleNodes) build(a *Accounts) {
 	v.root, v.excluded, v.stale = branch{}, [filterCount]int{}, false
 	v.positions = make([]position, len(a.byNumber))
+	v.filters = nil
+	for i := range filters {
+		if f := &filters[i]; f.passes != nil && f.applies(&requirements{rules: &v.rules}) {
+			v.filters = append(v.filters, f)
+		}
+	}
 	nodes := a.sorted()
 	for _, nd := range nodes {
 		l := v.root.descend(v.rules.spread, nd.obj)
@@ -139,15 +145,15 @@ func (v *eligibleNodes) build(a *Accounts) {
 // admit adds the node if it passes the filters, and counts it as excluded otherwise.
 func (v *eligibleNodes) admit(nd *node) {
 	p := &v.positions[nd.num]
-	p.static = v.rules.firstFailed(nd.obj)
-	if p.fails = p.static; !nd.ready {
-		p.fails = FilterReady
+	for _, f := range v.filters {
+		if !f.passes(&v.rules, nd.obj) {
+			p.fails = f.id
+			v.excluded[f.id]++
+			return
+		}
 	}
-	if p.fails == filterNone {
-		p.leaf.add(p.rank, nd.active)
-	} else {
-		v.excluded[p.fails]++
-	}
+	p.fails = filterNone
+	p.leaf.add(p.rank, nd.active)
 }
 
 // changed observes a change of a node that is still there.

@@ -103,7 +103,7 @@ func (a *Accounts) addTasks(all []*cluster.Task) (undo func()) {
 func (a *Accounts) explainResult(t *cluster.Task, res Result, now time.Time) Decision {
 	d := res.Decision
 	dem := a.requirementsOf(t)
-	d.Spread = dem.eligible.rules.spread
+	d.Spread = dem.rules.spread
 	d.Examined = len(a.sorted())
 	bad := a.failures[versionOf(t)]
 	fit := make([]candidate, 0, len(a.sorted()))
@@ -111,7 +111,7 @@ func (a *Accounts) explainResult(t *cluster.Task, res Result, now time.Time) Dec
 	rows := make(map[string]*NodeResult, len(a.sorted()))
 	for _, nd := range a.sorted() {
 		row := &NodeResult{
-			NodeID: nd.id, Hostname: nd.obj.Description.Hostname, Filters: dem.filterResults(a, nd),
+			NodeID: nd.id, Hostname: nd.obj.Description.Hostname, Filters: dem.filterResults(nd),
 			RecentFailures: int(recentFailures(bad[nd.num], now)),
 			ServiceTasks:   int(dem.service.count(nd.num)), ActiveTasks: int(nd.active),
 			Winner: len(res.Placements) > 0 && res.Placements[0].NodeID == nd.id,
@@ -162,60 +162,6 @@ func (a *Accounts) explainResult(t *cluster.Task, res Result, now time.Time) Dec
 	return d
 }
 
-// filterResults returns the results of all filters that the task enables.
-func (d *requirements) filterResults(a *Accounts, nd *node) []FilterResult {
-	vs := []FilterResult{{FilterReady, nd.ready, readyDetail(nd.obj)}}
-	add := func(f Filter, passed bool, detail string) { vs = append(vs, FilterResult{f, passed, detail}) }
-	if d.resources {
-		add(d.resourceResult(nd))
-	}
-	r := &d.eligible.rules
-	if len(r.plugins) > 0 {
-		add(r.pluginResult(nd.obj))
-	}
-	if len(r.constraints) > 0 {
-		add(r.constraintResult(nd.obj, d.spec))
-	}
-	if len(r.platforms) > 0 {
-		add(r.platformResult(nd.obj))
-	}
-	if r.dataPlane {
-		add(dataPlaneResult(nd.obj))
-	}
-	vs = append(vs, r.allowanceResults(nd.obj)...)
-	if r.feature.Level != 0 {
-		add(featureLevelResult(r.feature, nd.obj))
-	}
-	if len(d.ports) > 0 {
-		add(d.portResult(nd))
-	}
-	if d.max > 0 {
-		n := int64(d.service.count(nd.num))
-		add(FilterMaxReplicas, n < d.max,
-			fmt.Sprintf("has %s of this service, and the limit per node is %d",
-				plural.Count(int(n), "task"), d.max))
-	}
-	return vs
-}
-
-// readyDetail returns what keeps new tasks off a node, or both of its values if nothing does.
-func readyDetail(n *cluster.Node) string {
-	state := cmp.Or(n.Status.State, swarm.NodeStateUnknown)
-	switch {
-	case state == swarm.NodeStateUnknown:
-		return "the node has not connected to the leader yet"
-	case n.EngineGone():
-		return "the node's Docker Engine does not answer"
-	case state != swarm.NodeStateReady:
-		return "the node is " + string(state)
-	case availability(n) == swarm.NodeAvailabilityDrain:
-		return "the node is drained"
-	case availability(n) == swarm.NodeAvailabilityPause:
-		return "the node is paused"
-	}
-	return fmt.Sprintf("state %s, availability %s", state, availability(n))
-}
-
 // branchTasks returns the number of the service's tasks in every branch, by branchKey.
 func (d *requirements) branchTasks() map[string]int {
 	tasks := make(map[string]int)
@@ -226,7 +172,7 @@ func (d *requirements) branchTasks() map[string]int {
 		at := d.eligible.positions[num]
 		n := at.leaf.nodes[at.rank].obj
 		var path []string
-		for _, s := range d.eligible.rules.spread {
+		for _, s := range d.rules.spread {
 			value, _ := label(s, n)
 			path = append(path, value)
 			tasks[branchKey(path)] += int(count)

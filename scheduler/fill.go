@@ -1,64 +1,73 @@
 package scheduler
 
-// fill assigns up to want tasks to the nodes of one leaf of the preference tree (tree.go), and returns how many it
-// assigned.
+// fill assigns up to want tasks to the nodes of one leaf, and returns how many it assigned.
 //
-// The best node gets tasks until the next one is strictly better, then that one, and so on. When the last node has had
-// its turn, the tasks go round robin over all nodes. Only neighbors are compared, so a large group may end unevenly on
-// nodes that were very uneven before. Swarm does the same.
+// inUse stands for the leaf's ranking. It has the candidates reached so far, best first. useNext appends the next one,
+// and returns false if there is none.
 func (r *leafPlacement) fill(want int) int {
-	p := r.p
-	want = min(want, p.left)
-	if r.visits++; r.visits > 1 {
-		r.revisit()
+	want = min(want, r.p.left)
+	r.visits++
+	if r.visits > 1 {
+		r.revisit() // the tasks of the earlier call have changed the ranking
 	}
 	if want <= 0 || !r.useNext() {
 		return 0
 	}
-	p.passed = true
-	done := 0
-	// First go down the ranking. inUse has the nodes reached so far, best first, and useNext appends the next one.
+	r.p.passed = true
+	done := r.downTheRanking(want)
+	if done < want {
+		done += r.roundRobin(want - done)
+	}
+	return done
+}
+
+// downTheRanking gives tasks to the best node until the next one is strictly better, then to that one, and so on. Only
+// neighbors are compared, so a large group may end unevenly on nodes that were very uneven before. Swarm does the same.
+func (r *leafPlacement) downTheRanking(want int) (done int) {
 	for i := 0; ; {
 		r.give(i)
-		if done++; done == want {
+		done++
+		if done == want {
 			return done
 		}
 		if i+1 == len(r.inUse) && !r.useNext() {
-			break
+			return done // the last node gets only one task
 		}
-		cur, next := &r.inUse[i], &r.inUse[i+1]
+		current, next := &r.inUse[i], &r.inUse[i+1]
 		switch {
-		case next.compare(cur) < 0:
+		case next.compare(current) < 0:
 			i++
-		case cur.capacity == 0:
-			cur.countedFull = true
+		case current.capacity == 0:
+			current.leftFull = true
 			i++
 		}
-		p.fullNodes = filterCounts{}
+		r.p.fullNodes = filterCounts{}
 	}
-	// Then go round robin, and drop the nodes that are full. They are counted to explain why tasks stay pending.
+}
+
+// roundRobin gives one task to each node in turn, in the order of the ranking, until all nodes are full.
+func (r *leafPlacement) roundRobin(want int) (done int) {
 	for i := range r.inUse {
-		if !r.inUse[i].countedFull {
+		if !r.inUse[i].leftFull {
 			r.ring = append(r.ring, int32(i))
 		}
 	}
 	for len(r.ring) > 0 {
-		kept := 0
+		nextRound := r.ring[:0]
 		for _, i := range r.ring {
-			c := &r.inUse[i]
-			if c.capacity == 0 {
-				p.fullNodes[c.limitedBy]++
+			if c := &r.inUse[i]; c.capacity == 0 {
+				r.p.fullNodes[c.limitedBy]++ // to explain why tasks stay pending
 				continue
 			}
-			r.ring[kept] = i
-			kept++
-			p.fullNodes = filterCounts{}
+			nextRound = append(nextRound, i)
+			r.p.fullNodes = filterCounts{}
 			r.give(int(i))
-			if done++; done == want {
+			done++
+			if done == want {
 				return done
 			}
 		}
-		r.ring = r.ring[:kept]
+		r.ring = nextRound
 	}
 	return done
 }

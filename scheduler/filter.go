@@ -1,25 +1,19 @@
 package scheduler
 
 import (
-	"cmp"
-	"errors"
-	"fmt"
+	"math"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// Filter names one reason to exclude a node. The order is that of Swarm, which stops at the first filter that fails and
-// counts that one in its explanation.
+// Filter names one reason to exclude a node.
 type Filter uint8
 
-// The filters, in Swarm's order.
+// The filters.
 const (
 	filterNone Filter = iota
 	// FilterReady needs the state READY and the availability active.
@@ -33,10 +27,9 @@ const (
 	// FilterPlatform needs a platform that the image supports.
 	FilterPlatform
 	// FilterDataPlane needs a data plane if the task publishes ports on the routing mesh or uses an overlay network.
-	// Swarm does not have this filter.
 	FilterDataPlane
 	// FilterPrivileged, FilterDevices and FilterGPUs need a node that allows these to containers, see
-	// [cluster.LabelAllow]. Swarm does not have these filters.
+	// [cluster.LabelAllow].
 	FilterPrivileged
 	FilterDevices
 	FilterGPUs
@@ -44,8 +37,7 @@ const (
 	FilterHostPort
 	// FilterMaxReplicas needs fewer tasks of the service on the node than the limit per node.
 	FilterMaxReplicas
-	// FilterFeatureLevel needs a version of miniswarm that has the features of the task. Swarm does not have this
-	// filter. It is checked before FilterHostPort.
+	// FilterFeatureLevel needs a version of miniswarm that has the features of the task.
 	FilterFeatureLevel
 	// FilterStrategy needs a score from a [ScoreFunc]. Only simulations have this filter.
 	FilterStrategy
@@ -53,197 +45,128 @@ const (
 	filterCount
 )
 
-var filterNames = [filterCount]string{
-	FilterReady:        "ready",
-	FilterResource:     "resource",
-	FilterPlugin:       "plugin",
-	FilterConstraint:   "constraint",
-	FilterPlatform:     "platform",
-	FilterDataPlane:    "data-plane",
-	FilterPrivileged:   "privileged",
-	FilterDevices:      "devices",
-	FilterGPUs:         "gpus",
-	FilterHostPort:     "host-port",
-	FilterMaxReplicas:  "max-replicas",
-	FilterFeatureLevel: "feature-level",
-	FilterStrategy:     "strategy",
+// filter is one check with its texts. To add one, give it a constant above and an entry in filters.
+type filter struct {
+	id   Filter
+	name string
+	// text is what a pending task shows, such as "insufficient resources on 3 nodes". Nil: "the NAME excludes 3 nodes".
+	text *statuscode.Code
+	// applies reports whether the task asks for what the filter checks. Otherwise every node passes.
+	applies func(*requirements) bool
+	// The check is either capacity or passes. capacity returns how many more tasks the node takes, and may read the
+	// whole spec. The result of passes is cached, so it gets only the task's rules and the node's description.
+	capacity func(d *requirements, nd *node, serviceTasks int32) int64
+	passes   func(*rules, *cluster.Node) bool
+	// detail says why one node passes or fails.
+	detail func(d *requirements, nd *node, passed bool) string
 }
 
-var filterCodes = [filterCount]*statuscode.Code{
-	FilterReady:        statuscode.NotReady,
-	FilterResource:     statuscode.NoResources,
-	FilterPlugin:       statuscode.NoPlugin,
-	FilterConstraint:   statuscode.Constraints,
-	FilterPlatform:     statuscode.Platform,
-	FilterDataPlane:    statuscode.NoDataPlane,
-	FilterPrivileged:   statuscode.NoPrivileged,
-	FilterDevices:      statuscode.NoDevices,
-	FilterGPUs:         statuscode.NoGPUs,
-	FilterHostPort:     statuscode.HostPort,
-	FilterMaxReplicas:  statuscode.MaxReplicas,
-	FilterFeatureLevel: statuscode.TooOld,
+// filters are checked in this order, which is Swarm's. A node counts only for the first one that it fails, so the order
+// determines which reason a pending task shows.
+var filters = [...]filter{
+	{
+		id: FilterReady, name: "ready", text: statuscode.NotReady, detail: readyDetail,
+		applies: func(*requirements) bool { return true },
+		passes: func(_ *rules, n *cluster.Node) bool {
+			return n.State() == swarm.NodeStateReady && availability(n) == swarm.NodeAvailabilityActive
+		},
+	}, {
+		id: FilterResource, name: "resource", text: statuscode.NoResources, detail: resourceDetail,
+		applies:  func(d *requirements) bool { return d.resources },
+		capacity: resourceCapacity,
+	}, {
+		id: FilterPlugin, name: "plugin", text: statuscode.NoPlugin, detail: pluginDetail,
+		applies: func(d *requirements) bool { return len(d.plugins) > 0 },
+		passes: func(r *rules, n *cluster.Node) bool {
+			isMissing := func(p plugin) bool { return !hasPlugin(p, n) }
+			return !slices.ContainsFunc(r.plugins, isMissing)
+		},
+	}, {
+		id: FilterConstraint, name: "constraint", text: statuscode.Constraints, detail: constraintDetail,
+		applies: func(d *requirements) bool { return len(d.constraints) > 0 },
+		passes:  func(r *rules, n *cluster.Node) bool { return meetsAll(r.constraints, n) },
+	}, {
+		id: FilterPlatform, name: "platform", text: statuscode.Platform, detail: platformDetail,
+		applies: func(d *requirements) bool { return len(d.platforms) > 0 },
+		passes:  func(r *rules, n *cluster.Node) bool { return supports(r.platforms, n.Description.Platform) },
+	},
+
+	// Swarm does not have the next five.
+	{
+		id: FilterDataPlane, name: "data-plane", text: statuscode.NoDataPlane, detail: dataPlaneDetail,
+		applies: func(d *requirements) bool { return d.dataPlane },
+		passes:  func(_ *rules, n *cluster.Node) bool { return !n.NoDataPlane },
+	}, {
+		id: FilterPrivileged, name: "privileged", text: statuscode.NoPrivileged,
+		detail:  allowanceDetail("privileged containers", "privileged"),
+		applies: func(d *requirements) bool { return d.needs.Privileged },
+		passes:  func(_ *rules, n *cluster.Node) bool { return cluster.Allowed(n).Privileged },
+	}, {
+		id: FilterDevices, name: "devices", text: statuscode.NoDevices, detail: allowanceDetail("devices", "devices"),
+		applies: func(d *requirements) bool { return d.needs.Devices },
+		passes:  func(_ *rules, n *cluster.Node) bool { return cluster.Allowed(n).Devices },
+	}, {
+		id: FilterGPUs, name: "gpus", text: statuscode.NoGPUs, detail: allowanceDetail("GPUs", "gpus"),
+		applies: func(d *requirements) bool { return d.needs.GPUs },
+		passes:  func(_ *rules, n *cluster.Node) bool { return cluster.Allowed(n).GPUs },
+	}, {
+		id: FilterFeatureLevel, name: "feature-level", text: statuscode.TooOld, detail: featureLevelDetail,
+		applies: func(d *requirements) bool { return d.feature.Level != 0 },
+		passes:  func(r *rules, n *cluster.Node) bool { return n.FeatureLevel() >= r.feature.Level },
+	},
+
+	{
+		id: FilterHostPort, name: "host-port", text: statuscode.HostPort, detail: hostPortDetail,
+		applies:  func(d *requirements) bool { return len(d.ports) > 0 },
+		capacity: hostPortCapacity,
+	}, {
+		id: FilterMaxReplicas, name: "max-replicas", text: statuscode.MaxReplicas, detail: maxReplicasDetail,
+		applies:  func(d *requirements) bool { return d.max > 0 },
+		capacity: func(d *requirements, _ *node, serviceTasks int32) int64 { return d.max - int64(serviceTasks) },
+	}, {
+		id: FilterStrategy, name: "strategy",
+		applies: func(*requirements) bool { return false }, // scores.go checks it, after all others
+	},
 }
 
-func (f Filter) String() string {
-	if f > filterNone && f < filterCount {
-		return filterNames[f]
+// resourceCapacity counts reservations. Limits, and what containers really use, play no part.
+func resourceCapacity(d *requirements, nd *node, _ int32) int64 {
+	if d.unsatisfiable {
+		return 0
 	}
-	return "filter(" + strconv.Itoa(int(f)) + ")"
+	byCPU := timesFitting(nd.cpu-nd.usedCPU, d.cpu)
+	byMemory := timesFitting(nd.mem-nd.usedMem, d.mem)
+	room := min(byCPU, byMemory)
+	for _, q := range d.generic {
+		left := nd.generic[q.kind].left()
+		if left == 0 {
+			return 0 // as in Swarm, even for a request of 0
+		}
+		room = min(room, timesFitting(left, q.n))
+	}
+	return room
 }
 
-// MarshalText returns the filter's name, for JSON.
-func (f Filter) MarshalText() ([]byte, error) { return []byte(f.String()), nil }
-
-// UnmarshalText reads a filter's name.
-func (f *Filter) UnmarshalText(text []byte) error {
-	for i, name := range filterNames {
-		if name != "" && name == string(text) {
-			*f = Filter(i)
-			return nil
+func hostPortCapacity(d *requirements, nd *node, _ int32) int64 {
+	for _, p := range d.ports {
+		if len(nd.ports[p]) > 0 {
+			return 0
 		}
 	}
-	return unknownFilterError(text)
+	return 1 // the first task takes the ports
 }
 
-// unknownFilterError is an [errors.ErrUnsupported], so that readers can tell a newer version from damaged data.
-type unknownFilterError string
+// unlimited stands for any number of tasks.
+const unlimited = math.MaxInt32
 
-func (e unknownFilterError) Error() string {
-	return fmt.Sprintf("unknown scheduler filter %q: it may be from a newer version; upgrade miniswarm here", string(e))
-}
-
-func (unknownFilterError) Unwrap() error { return errors.ErrUnsupported }
-
-// explanation says that n nodes failed the filter. The texts of Swarm's filters are Swarm's.
-func (f Filter) explanation(n int) string {
-	if f == filterNone || f >= filterCount {
-		return ""
+// timesFitting returns how often need fits into free. If more is taken than exists, nothing fits, not even a task that
+// needs 0: Swarm assigns no task with reservations to an overcommitted node.
+func timesFitting(free, need int64) int64 {
+	switch {
+	case free < 0:
+		return 0
+	case need <= 0:
+		return unlimited
 	}
-	if f == FilterStrategy { // no real cluster has this text, so it needs no code
-		return "the strategy excludes " + plural.Count(n, "node")
-	}
-	return filterCodes[f].Text(plural.Count(n, "node"))
-}
-
-// filterCounts counts nodes by the first filter that they failed.
-type filterCounts [filterCount]int
-
-// String returns the failures with Swarm's texts, the most frequent first.
-func (c *filterCounts) String() string {
-	var fs []Filter
-	for f, n := range c {
-		if n > 0 {
-			fs = append(fs, Filter(f))
-		}
-	}
-	slices.SortStableFunc(fs, func(a, b Filter) int { return cmp.Compare(c[b], c[a]) })
-	parts := make([]string, len(fs))
-	for i, f := range fs {
-		parts[i] = f.explanation(c[f])
-	}
-	return strings.Join(parts, "; ")
-}
-
-// firstFailed returns the first filter that the node's own description fails, filterNone if it passes them.
-func (r *rules) firstFailed(n *cluster.Node) Filter {
-	for _, p := range r.plugins {
-		if !hasPlugin(p, n) {
-			return FilterPlugin
-		}
-	}
-	if !meetsAll(r.constraints, n) {
-		return FilterConstraint
-	}
-	if len(r.platforms) > 0 && !slices.ContainsFunc(r.platforms, func(p swarm.Platform) bool {
-		return platformMatches(p, n.Description.Platform)
-	}) {
-		return FilterPlatform
-	}
-	if r.dataPlane && n.NoDataPlane {
-		return FilterDataPlane
-	}
-	if f := r.firstNotAllowed(n); f != filterNone {
-		return f
-	}
-	if r.feature.Level != 0 && n.FeatureLevel() < r.feature.Level {
-		return FilterFeatureLevel
-	}
-	return filterNone
-}
-
-// firstNotAllowed returns the first of the filters privileged, devices and gpus that the node fails.
-func (r *rules) firstNotAllowed(n *cluster.Node) Filter {
-	if r.needs == (cluster.Allowance{}) {
-		return filterNone
-	}
-	switch allowed := cluster.Allowed(n); {
-	case r.needs.Privileged && !allowed.Privileged:
-		return FilterPrivileged
-	case r.needs.Devices && !allowed.Devices:
-		return FilterDevices
-	case r.needs.GPUs && !allowed.GPUs:
-		return FilterGPUs
-	}
-	return filterNone
-}
-
-// hasPlugin reports whether the node's engine has the plugin. It is true for a node that has not described its engine
-// yet, and for log plugins if the engine reports none at all.
-func hasPlugin(want plugin, n *cluster.Node) bool {
-	if want == wireGuardPlugin && !n.WireGuard().Unsupported {
-		return true
-	}
-	e := &n.Description.Engine
-	if e.EngineVersion == "" && len(e.Plugins) == 0 &&
-		len(cluster.WithFeatureLevel(cluster.WithVolumes(n.Description, nil), cluster.BaseFeatureLevel).Engine.Labels) == 0 {
-		return true
-	}
-	reports := false
-	for _, p := range e.Plugins {
-		if p.Type != want.kind {
-			continue
-		}
-		if reports = true; p.Name == want.name || p.Name == want.name+":latest" {
-			return true
-		}
-	}
-	return want.kind == pluginLog && !reports
-}
-
-// platformMatches reports whether a node of platform have can run an image for platform want. Empty parts of want match
-// everything. A node that has not reported its platform can run no image.
-func platformMatches(want, have swarm.Platform) bool {
-	if have == (swarm.Platform{}) {
-		return false
-	}
-	if want.Architecture != "" && architecture(want.Architecture) != architecture(have.Architecture) {
-		return false
-	}
-	return want.OS == "" || want.OS == have.OS
-}
-
-// architecture returns the name that image manifests use for an architecture; kernels use other names for some.
-func architecture(name string) string {
-	switch name {
-	case "x86_64":
-		return "amd64"
-	case "aarch64":
-		return "arm64"
-	}
-	return name
-}
-
-// Reasons returns the filters that an explanation names ([Result.Explanation], also in a task's status). Metrics count
-// by them.
-func Reasons(explanation string) []Filter {
-	if !statuscode.NoSuitableNode.In(explanation) {
-		return nil
-	}
-	var out []Filter
-	for f := filterNone + 1; f < filterCount; f++ {
-		if filterCodes[f] != nil && filterCodes[f].In(explanation) {
-			out = append(out, f)
-		}
-	}
-	return out
+	return free / need
 }

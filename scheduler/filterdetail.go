@@ -8,15 +8,55 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 )
 
-// The functions in this file repeat the filters of filter.go and say why a node passes or fails. A test checks that the
-// results are the same.
+// filterResults returns the results of all filters that apply, also after the first that fails.
+func (d *requirements) filterResults(nd *node) []FilterResult {
+	var results []FilterResult
+	for _, f := range filters {
+		if f.applies(d) {
+			passed := !f.id.excludes(d, nd)
+			results = append(results, FilterResult{f.id, passed, f.detail(d, nd, passed)})
+		}
+	}
+	return results
+}
 
-func (d *requirements) resourceResult(nd *node) (Filter, bool, string) {
+// excludes checks one filter, without the cache.
+func (f Filter) excludes(d *requirements, nd *node) bool {
+	e := f.entry()
+	switch {
+	case !e.applies(d):
+		return false
+	case e.passes != nil:
+		return !e.passes(d.rules, nd.obj)
+	}
+	return e.capacity(d, nd, d.service.count(nd.num)) <= 0
+}
+
+// readyDetail returns what keeps new tasks off a node, or both of its values if nothing does.
+func readyDetail(_ *requirements, nd *node, _ bool) string {
+	n := nd.obj
+	state := cmp.Or(n.Status.State, swarm.NodeStateUnknown)
+	switch {
+	case state == swarm.NodeStateUnknown:
+		return "the node has not connected to the leader yet"
+	case n.EngineGone():
+		return "the node's Docker Engine does not answer"
+	case state != swarm.NodeStateReady:
+		return "the node is " + string(state)
+	case availability(n) == swarm.NodeAvailabilityDrain:
+		return "the node is drained"
+	case availability(n) == swarm.NodeAvailabilityPause:
+		return "the node is paused"
+	}
+	return fmt.Sprintf("state %s, availability %s", state, availability(n))
+}
+
+func resourceDetail(d *requirements, nd *node, passed bool) string {
 	parts := map[bool][]string{} // by whether the node has enough
 	compare := func(free, need int64, format func(int64) string, what, exactly string) {
 		ok := timesFitting(free, need) > 0
@@ -40,100 +80,87 @@ func (d *requirements) resourceResult(nd *node) (Filter, bool, string) {
 		parts[false] = append(parts[false], "the service reserves a generic resource with a value that is not "+
 			"a number; give a count instead, such as --generic-resource gpu=2")
 	}
-	passed := len(parts[false]) == 0
-	return FilterResource, passed, strings.Join(parts[passed], "; ")
+	return strings.Join(parts[passed], "; ")
 }
 
 // cpus formats billionths of a CPU as CPUs.
 func cpus(nano int64) string { return strconv.FormatFloat(float64(nano)/1e9, 'g', 6, 64) }
 
-func (r *rules) pluginResult(n *cluster.Node) (Filter, bool, string) {
-	var missing, found []string
-	for _, p := range r.plugins {
-		text := strings.ToLower(p.kind) + " plugin " + p.name
-		if hasPlugin(p, n) {
-			found = append(found, text)
-		} else {
-			missing = append(missing, text)
-		}
+func pluginDetail(d *requirements, nd *node, passed bool) string {
+	names := map[bool][]string{} // by whether the node has the plugin
+	for _, p := range d.plugins {
+		has := hasPlugin(p, nd.obj)
+		names[has] = append(names[has], strings.ToLower(p.kind)+" plugin "+p.name)
 	}
-	if len(missing) > 0 {
-		return FilterPlugin, false, "lacks " + strings.Join(missing, ", ")
+	if passed {
+		return "has " + strings.Join(names[true], ", ")
 	}
-	return FilterPlugin, true, "has " + strings.Join(found, ", ")
+	return "lacks " + strings.Join(names[false], ", ")
 }
 
-func (r *rules) constraintResult(n *cluster.Node, spec *swarm.TaskSpec) (Filter, bool, string) {
+func constraintDetail(d *requirements, nd *node, passed bool) string {
 	var unmet, met []string
-	for _, c := range r.constraints {
+	for _, c := range d.constraints {
 		switch {
-		case c.Matches(n):
+		case c.Matches(nd.obj):
 			met = append(met, c.String())
-		case c.Equal && c.Value == nodenetwork.NodeOf(spec):
-			unmet = append(unmet, fmt.Sprintf("the service needs the %s of node %s", nodenetwork.Of(spec), c.Value))
+		case c.Equal && c.Value == nodenetwork.NodeOf(d.spec):
+			unmet = append(unmet, fmt.Sprintf("the service needs the %s of node %s", nodenetwork.Of(d.spec), c.Value))
 		default:
-			unmet = append(unmet, c.explain(n))
+			unmet = append(unmet, c.explain(nd.obj))
 		}
 	}
-	if len(unmet) > 0 {
-		return FilterConstraint, false, strings.Join(unmet, "; ")
+	if passed {
+		return strings.Join(met, ", ")
 	}
-	return FilterConstraint, true, strings.Join(met, ", ")
+	return strings.Join(unmet, "; ")
 }
 
-func (r *rules) platformResult(n *cluster.Node) (Filter, bool, string) {
-	have := n.Description.Platform
-	names := make([]string, len(r.platforms))
-	for i, p := range r.platforms {
-		if platformMatches(p, have) {
-			return FilterPlatform, true, "is " + platformName(have)
-		}
-		names[i] = platformName(p)
+func platformDetail(d *requirements, nd *node, passed bool) string {
+	have := nd.obj.Description.Platform
+	if passed {
+		return "is " + platformName(have)
 	}
 	if have == (swarm.Platform{}) {
-		return FilterPlatform, false, "has not reported its platform (a node does so when it connects to a manager)"
+		return "has not reported its platform (a node does so when it connects to a manager)"
 	}
-	return FilterPlatform, false, fmt.Sprintf("is %s, the image is for %s", platformName(have), strings.Join(names, ", "))
+	names := make([]string, len(d.platforms))
+	for i, p := range d.platforms {
+		names[i] = platformName(p)
+	}
+	return fmt.Sprintf("is %s, the image is for %s", platformName(have), strings.Join(names, ", "))
 }
 
 func platformName(p swarm.Platform) string {
 	return cmp.Or(p.OS, "any") + "/" + cmp.Or(architecture(p.Architecture), "any")
 }
 
-func dataPlaneResult(n *cluster.Node) (Filter, bool, string) {
-	if n.NoDataPlane {
-		return FilterDataPlane, false,
-			"serves no published ports or overlay networks; 'miniswarm doctor --all' says why"
+func dataPlaneDetail(_ *requirements, _ *node, passed bool) string {
+	if passed {
+		return "serves published ports and overlay networks"
 	}
-	return FilterDataPlane, true, "serves published ports and overlay networks"
+	return "serves no published ports or overlay networks; 'miniswarm doctor --all' says why"
 }
 
-// allowanceResults returns the results of the filters privileged, devices and gpus that the task enables.
-func (r *rules) allowanceResults(n *cluster.Node) []FilterResult {
-	allowed := cluster.Allowed(n)
-	var vs []FilterResult
-	for _, q := range []struct {
-		filter       Filter
-		what         string
-		needed, have bool
-	}{
-		{FilterPrivileged, "privileged containers", r.needs.Privileged, allowed.Privileged},
-		{FilterDevices, "devices", r.needs.Devices, allowed.Devices},
-		{FilterGPUs, "GPUs", r.needs.GPUs, allowed.GPUs},
-	} {
-		if q.needed {
-			detail := "the node allows " + q.what
-			if !q.have {
-				detail = fmt.Sprintf("the node does not allow %s; add %s to its list with "+
-					"'miniswarm node update --allow'", q.what, q.filter)
-			}
-			vs = append(vs, FilterResult{q.filter, q.have, detail})
+// allowanceDetail returns the detail of a filter for something that a node allows by a word in a label.
+func allowanceDetail(what, word string) func(*requirements, *node, bool) string {
+	return func(_ *requirements, _ *node, passed bool) string {
+		if passed {
+			return "the node allows " + what
 		}
+		return fmt.Sprintf("the node does not allow %s; add %s to its list with 'miniswarm node update --allow'", what, word)
 	}
-	return vs
 }
 
-func (d *requirements) portResult(nd *node) (Filter, bool, string) {
+func featureLevelDetail(d *requirements, nd *node, passed bool) string {
+	if passed {
+		return "its miniswarm supports " + d.feature.Name
+	}
+	return fmt.Sprintf("runs %s, and %s needs %s; upgrade miniswarm on this node",
+		nd.obj.FeatureLevel().Version(), d.feature.Name, d.feature.Level.MinVersion())
+}
+
+func hostPortDetail(d *requirements, nd *node, passed bool) string {
 	var held, free []string
 	for _, p := range d.ports {
 		text := fmt.Sprintf("host port %d/%s", p.port, p.protocol)
@@ -152,16 +179,13 @@ func (d *requirements) portResult(nd *node) (Filter, bool, string) {
 		}
 		free = append(free, text)
 	}
-	if len(held) > 0 {
-		return FilterHostPort, false, strings.Join(held, "; ")
+	if passed {
+		return strings.Join(free, ", ") + " free"
 	}
-	return FilterHostPort, true, strings.Join(free, ", ") + " free"
+	return strings.Join(held, "; ")
 }
 
-func featureLevelResult(f cluster.Feature, n *cluster.Node) (Filter, bool, string) {
-	if have := n.FeatureLevel(); have < f.Level {
-		return FilterFeatureLevel, false, fmt.Sprintf(
-			"runs %s, and %s needs %s; upgrade miniswarm on this node", have.Version(), f.Name, f.Level.MinVersion())
-	}
-	return FilterFeatureLevel, true, "its miniswarm supports " + f.Name
+func maxReplicasDetail(d *requirements, nd *node, _ bool) string {
+	tasks := plural.Count(int(d.service.count(nd.num)), "task")
+	return fmt.Sprintf("has %s of this service, and the limit per node is %d", tasks, d.max)
 }

@@ -182,3 +182,34 @@ func (h *candidateHeap) pop() candidate {
 	h.down(0)
 	return top
 }
+
+// prepare counts the service's tasks in each branch, and tells the rankers which nodes rank lower than their load says:
+// those with tasks or recent failures of the service.
+func (p *groupPlacement) prepare() {
+	root := &p.eligible.root
+	dense := p.service != nil && p.service.dense != nil
+	if root.leaf == nil || !dense {
+		root.reset()
+		p.service.each(func(num, count int32) {
+			at := p.eligible.position(num)
+			if at.leaf == nil {
+				return // the node was removed
+			}
+			at.leaf.tasks += int(count)
+			if !dense && at.fails == filterNone && p.failing[num] == 0 {
+				nd := p.a.byNumber[num]
+				s := &p.placementOn(at.leaf).ranker
+				s.withService = append(s.withService, candidate{node: nd, service: count, total: nd.active})
+			}
+		})
+		root.sum()
+	}
+	for num, n := range p.failing {
+		if at := p.eligible.position(num); at.member() {
+			nd := p.a.byNumber[num]
+			s := &p.placementOn(at.leaf).ranker
+			s.failing = append(s.failing,
+				candidate{node: nd, failures: n, service: p.service.count(num), total: nd.active})
+		}
+	}
+}

@@ -9,10 +9,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// Placement preferences arrange the nodes in a tree, with one leaf for each combination of label values, such as a
-// zone. Without preferences, the root is the only leaf. Place divides the tasks between the leaves, and each leaf gives
-// its share to its best nodes. To book a task is to count it on its node before it is stored.
-
 // Group is a number of interchangeable tasks: tasks of the same service and spec version.
 type Group struct {
 	// Task is one of them. It has no node yet; its networks and ports are allocated.
@@ -42,21 +38,12 @@ type Result struct {
 
 // Place finds nodes for up to g.N tasks and books them. Equal Accounts give equal results.
 func (a *Accounts) Place(g Group, now time.Time) Result {
-	if a.scoring != nil {
+	if a.scoring != nil { // a simulation with a custom strategy
 		return a.placeByScores(g, now)
 	}
 	p := groupPlacement{a: a, requirements: a.requirementsOf(g.Task), left: max(g.N, 0)}
-	if p.left > 0 && !a.stillPending(p.requirements, &p.rejected) {
-		p.failing = a.failingNodes(g.Task, now)
-		p.prepare()
-		if a.strategy == Even {
-			p.placeEvenly()
-		} else {
-			p.spread(&p.eligible.root, p.left)
-		}
-		if !p.passed {
-			a.rememberPending(p.requirements, &p.rejected)
-		}
+	if p.left > 0 {
+		p.assignAll(g.Task, now)
 	}
 	res := Result{Placements: p.placements}
 	if p.left > 0 {
@@ -66,6 +53,23 @@ func (a *Accounts) Place(g Group, now time.Time) Result {
 	res.Decision.Explanation = res.Explanation
 	p.finish()
 	return res
+}
+
+// assignAll assigns as many of the group's tasks as fit.
+func (p *groupPlacement) assignAll(t *cluster.Task, now time.Time) {
+	if p.a.stillPending(p.requirements, &p.rejected) {
+		return // no node passed the filters last time, and none of those that have changed passes now
+	}
+	p.failing = p.a.failingNodes(t, now)
+	p.prepare()
+	if p.a.strategy == Even {
+		p.placeEvenly()
+	} else {
+		p.spread(&p.eligible.root, p.left)
+	}
+	if !p.passed {
+		p.a.rememberPending(p.requirements, &p.rejected)
+	}
 }
 
 // Check reports whether a task fits on the node that it was created for, as tasks of global services are. If it does,
@@ -148,42 +152,11 @@ func (p *groupPlacement) finish() {
 // explanation returns why the remaining tasks fit nowhere.
 func (p *groupPlacement) explanation() string {
 	count := &p.fullNodes
-	if !p.passed {
+	if !p.passed { // as in Swarm, the nodes that failed from the start are named only if no node got a task
 		count = &p.rejected
 	}
 	if words := count.String(); words != "" {
 		return statuscode.NoSuitableNode.Text() + " (" + words + ")"
 	}
 	return statuscode.NoSuitableNode.Text()
-}
-
-// prepare counts the service's tasks in each branch, and tells the rankers which nodes rank lower than their load says:
-// those with tasks or recent failures of the service.
-func (p *groupPlacement) prepare() {
-	root := &p.eligible.root
-	dense := p.service != nil && p.service.dense != nil
-	if root.leaf == nil || !dense {
-		root.reset()
-		p.service.each(func(num, count int32) {
-			at := p.eligible.position(num)
-			if at.leaf == nil {
-				return // the node was removed
-			}
-			at.leaf.tasks += int(count)
-			if !dense && at.fails == filterNone && p.failing[num] == 0 {
-				nd := p.a.byNumber[num]
-				s := &p.placementOn(at.leaf).ranker
-				s.withService = append(s.withService, candidate{node: nd, service: count, total: nd.active})
-			}
-		})
-		root.sum()
-	}
-	for num, n := range p.failing {
-		if at := p.eligible.position(num); at.member() {
-			nd := p.a.byNumber[num]
-			s := &p.placementOn(at.leaf).ranker
-			s.failing = append(s.failing,
-				candidate{node: nd, failures: n, service: p.service.count(num), total: nd.active})
-		}
-	}
 }

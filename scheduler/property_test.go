@@ -26,7 +26,8 @@ func (a *Accounts) dump() string {
 	var b strings.Builder
 	for _, id := range slices.Sorted(maps.Keys(a.byID)) {
 		nd := a.byID[id]
-		fmt.Fprintf(&b, "node %s known=%t ready=%t cap=%d/%d used=%d/%d tasks=%d active=%d\n", id, nd.obj != nil, nd.ready,
+		ready := nd.obj != nil && !FilterReady.excludes(&requirements{}, nd)
+		fmt.Fprintf(&b, "node %s known=%t ready=%t cap=%d/%d used=%d/%d tasks=%d active=%d\n", id, nd.obj != nil, ready,
 			nd.cpu, nd.mem, nd.usedCPU, nd.usedMem, nd.tasks, nd.active)
 		for _, k := range slices.Sorted(maps.Keys(nd.generic)) {
 			g := nd.generic[k]
@@ -376,7 +377,7 @@ func (s *scenario) explain(t *testing.T, tmpl *cluster.Task) {
 	for _, row := range d.Table {
 		n := s.w.nodes[row.NodeID]
 		x := s.w.node(n, tmpl, s.now)
-		f := x.first(tmpl)
+		f := x.firstFailed(tmpl)
 		if row.Fits != (f == 0) || row.ServiceTasks != x.service || row.ActiveTasks != x.total ||
 			row.RecentFailures != x.failures {
 			t.Fatalf("row of %s is %+v, but first failing filter is %v of %+v", row.NodeID, row, f, x)

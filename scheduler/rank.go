@@ -1,13 +1,11 @@
 package scheduler
 
-import (
-	"cmp"
-)
+import "cmp"
 
 // This file defines which of two nodes is better for a task. To sort all nodes by compareFully would be correct, but
 // slow in a large cluster; lazyrank.go yields the same order on demand.
 
-// candidate is a node that passes all filters, with the values that rank it. They change while the group is placed.
+// candidate has the values that rank a node. They change while the group is placed.
 type candidate struct {
 	node *node
 	// failures are the recent failures, 0 below failureLimit. service counts the active tasks of this service on the
@@ -21,21 +19,20 @@ type candidate struct {
 	reserved int32
 	// placed is how many tasks of the group the node got.
 	placed int32
-	// countedFull is set when the full node was counted in groupPlacement.fullNodes.
-	countedFull bool
+	// leftFull is set if fill has moved on to the next node only because this one was full.
+	leftFull bool
 }
 
 // compare ranks two nodes: it is negative if c is better, and 0 where Swarm leaves the order to chance.
-//
-// Failures count first, because a node on which tasks keep failing has few tasks, and would attract every restart. The
-// service's own tasks count before the total, so that the loss of a node takes few replicas of any one service.
 func (c *candidate) compare(o *candidate) int {
+	// A node on which tasks keep failing has few tasks, and would attract every restart.
 	if c.failures != o.failures {
 		return cmp.Compare(c.failures, o.failures)
 	}
 	if c.pack {
 		return cmp.Compare(o.reserved, c.reserved)
 	}
+	// The loss of a node should take few replicas of any one service.
 	if c.service != o.service {
 		return cmp.Compare(c.service, o.service)
 	}

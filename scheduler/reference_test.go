@@ -13,8 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// reference is a simple and slow scheduler: it keeps all nodes and tasks, and checks all of them for every decision.
-// The real one must make the same decisions.
+// reference keeps all nodes and tasks for the plain scheduler (plain_test.go), and counts them anew for every decision.
+// This file also has that scheduler's placement preferences and the details of its filters.
 type reference struct {
 	nodes map[string]*cluster.Node
 	tasks map[string]*cluster.Task
@@ -62,39 +62,18 @@ func (w *reference) setTask(old, new *cluster.Task) {
 	}
 }
 
-// referenceNode is one node with what its tasks use.
-type referenceNode struct {
-	*cluster.Node
-	cpu, mem       int64
-	discrete       map[string]int64
-	named          map[string][]string
-	ports          map[string]bool
-	service, total int
-	failures       int
-}
-
-func (w *reference) node(n *cluster.Node, t *cluster.Task, now time.Time) *referenceNode {
-	x := &referenceNode{Node: n, cpu: n.Description.Resources.NanoCPUs, mem: n.Description.Resources.MemoryBytes,
-		discrete: map[string]int64{}, named: map[string][]string{}, ports: map[string]bool{}}
-	for _, g := range n.Description.Resources.GenericResources {
-		if g.NamedResourceSpec != nil {
-			x.named[g.NamedResourceSpec.Kind] = append(x.named[g.NamedResourceSpec.Kind], g.NamedResourceSpec.Value)
-		} else {
-			x.discrete[g.DiscreteResourceSpec.Kind] = g.DiscreteResourceSpec.Value
-		}
-	}
-	take := func(o *cluster.Task) {
-		state := cluster.Rank(o.Status.State)
-		if o.NodeID != n.ID || state < cluster.Rank(swarm.TaskStateAssigned) || state > cluster.Rank(swarm.TaskStateRunning) {
-			return
-		}
-		x.take(o, t.ServiceID)
-	}
+// node returns a node as the task t sees it.
+func (w *reference) node(n *cluster.Node, t *cluster.Task, now time.Time) *plainNode {
+	has := n.Description.Resources
+	x := &plainNode{Node: n, freeCPU: has.NanoCPUs, freeMemory: has.MemoryBytes,
+		generic: newGenericPool(has.GenericResources)}
 	for _, o := range w.on[n.ID] {
-		take(o)
+		x.count(o, t.ServiceID)
 	}
 	for _, o := range w.booked {
-		take(o)
+		if o.NodeID == n.ID {
+			x.count(o, t.ServiceID)
+		}
 	}
 	for _, f := range w.fails {
 		if f.node == n.ID && f.service == t.ServiceID && f.version == t.SpecVersion.Index && now.Sub(f.at) <= 5*time.Minute {
@@ -104,121 +83,118 @@ func (w *reference) node(n *cluster.Node, t *cluster.Task, now time.Time) *refer
 	return x
 }
 
-// take counts a task.
-func (x *referenceNode) take(o *cluster.Task, service string) {
-	if r := o.Spec.Resources; r != nil && r.Reservations != nil {
-		x.cpu -= r.Reservations.NanoCPUs
-		x.mem -= r.Reservations.MemoryBytes
-	}
-	for _, g := range o.GenericResources {
+// genericPool has the free generic resources of a node, by kind.
+type genericPool struct {
+	discrete map[string]int64
+	named    map[string][]string
+}
+
+func newGenericPool(all []swarm.GenericResource) genericPool {
+	p := genericPool{map[string]int64{}, map[string][]string{}}
+	for _, g := range all {
 		if s := g.NamedResourceSpec; s != nil {
-			x.named[s.Kind] = slices.DeleteFunc(slices.Clone(x.named[s.Kind]), func(v string) bool { return v == s.Value })
+			p.named[s.Kind] = append(p.named[s.Kind], s.Value)
 		} else {
-			x.discrete[g.DiscreteResourceSpec.Kind] -= g.DiscreteResourceSpec.Value
+			p.discrete[g.DiscreteResourceSpec.Kind] = g.DiscreteResourceSpec.Value
 		}
 	}
-	if o.Endpoint != nil {
-		for _, p := range o.Endpoint.Ports {
-			if p.PublishMode == swarm.PortConfigPublishModeHost && p.PublishedPort != 0 {
-				x.ports[fmt.Sprint(p.PublishedPort, p.Protocol)] = true
-			}
-		}
-	}
-	if cluster.Rank(o.DesiredState) <= cluster.Rank(swarm.TaskStateComplete) {
-		x.total++
-		if o.ServiceID == service {
-			x.service++
+	return p
+}
+
+func (p genericPool) take(claims []swarm.GenericResource) {
+	for _, g := range claims {
+		if s := g.NamedResourceSpec; s != nil {
+			p.named[s.Kind] = slices.DeleteFunc(p.named[s.Kind], func(v string) bool { return v == s.Value })
+		} else {
+			p.discrete[g.DiscreteResourceSpec.Kind] -= g.DiscreteResourceSpec.Value
 		}
 	}
 }
 
-// first returns the first filter that fails, 0 for none.
-func (x *referenceNode) first(t *cluster.Task) Filter {
-	if x.Status.State != swarm.NodeStateReady || x.Spec.Availability != swarm.NodeAvailabilityActive {
-		return FilterReady
-	}
-	if t.Spec.Resources != nil && t.Spec.Resources.Reservations != nil {
-		r := t.Spec.Resources.Reservations
-		if r.NanoCPUs != 0 || r.MemoryBytes != 0 || len(r.GenericResources) > 0 {
-			if r.NanoCPUs > x.cpu || r.MemoryBytes > x.mem {
-				return FilterResource
-			}
-			for _, g := range r.GenericResources {
-				d := g.DiscreteResourceSpec
-				if have := max(x.discrete[d.Kind], int64(len(x.named[d.Kind]))); have <= 0 || d.Value > have {
-					return FilterResource
-				}
-			}
+func (p genericPool) has(requests []swarm.GenericResource) bool {
+	for _, g := range requests {
+		d := g.DiscreteResourceSpec
+		if have := max(p.discrete[d.Kind], int64(len(p.named[d.Kind]))); have <= 0 || d.Value > have {
+			return false
 		}
 	}
-	if d := t.Spec.LogDriver; d != nil && d.Name != "" && d.Name != "none" {
-		logs, found := false, false
-		for _, p := range x.Description.Engine.Plugins {
-			if p.Type == "Log" {
-				logs = true
-				found = found || p.Name == d.Name
+	return true
+}
+
+// choose returns the resources that a task gets for its requests.
+func (p genericPool) choose(requests []swarm.GenericResource) (out []swarm.GenericResource) {
+	for _, g := range requests {
+		d := g.DiscreteResourceSpec
+		if names := p.named[d.Kind]; len(names) > 0 {
+			for _, v := range names[:d.Value] {
+				out = append(out, swarm.GenericResource{NamedResourceSpec: &swarm.NamedGenericResource{Kind: d.Kind, Value: v}})
 			}
-		}
-		if logs && !found {
-			return FilterPlugin
+		} else if d.Value > 0 {
+			out = append(out, g)
 		}
 	}
-	p := t.Spec.Placement
-	if p == nil {
-		p = &swarm.Placement{}
+	return out
+}
+
+func reservedBy(t *cluster.Task) swarm.Resources {
+	if t.Spec.Resources == nil || t.Spec.Resources.Reservations == nil {
+		return swarm.Resources{}
 	}
-	for _, c := range p.Constraints {
+	return *t.Spec.Resources.Reservations
+}
+
+func hostPortsOf(t *cluster.Task) (ports []string) {
+	for _, p := range cmp.Or(t.Endpoint, &swarm.Endpoint{}).Ports {
+		if p.PublishMode == swarm.PortConfigPublishModeHost && p.PublishedPort != 0 {
+			ports = append(ports, fmt.Sprint(p.PublishedPort, p.Protocol))
+		}
+	}
+	return ports
+}
+
+func (x *plainNode) hasLogDriver(d *swarm.Driver) bool {
+	if d == nil || d.Name == "" || d.Name == "none" {
+		return true
+	}
+	var drivers []string
+	for _, p := range x.Description.Engine.Plugins {
+		if p.Type == "Log" {
+			drivers = append(drivers, p.Name)
+		}
+	}
+	return len(drivers) == 0 || slices.Contains(drivers, d.Name)
+}
+
+func (x *plainNode) meets(constraints []string) bool {
+	for _, c := range constraints {
 		key, value, eq := strings.Cut(c, "==")
 		if !eq {
 			key, value, _ = strings.Cut(c, "!=")
 		}
 		if (x.value(key) == value) != eq {
-			return FilterConstraint
+			return false
 		}
 	}
-	if len(p.Platforms) > 0 {
-		ok := false
-		for _, q := range p.Platforms {
-			have := x.Description.Platform
-			ok = ok ||
-				have.OS != "" && q.OS == have.OS && strings.Replace(have.Architecture, "x86_64", "amd64", 1) == q.Architecture
-		}
-		if !ok {
-			return FilterPlatform
-		}
-	}
-	mesh := t.Endpoint != nil && t.Endpoint.Ports[0].PublishMode == swarm.PortConfigPublishModeIngress ||
-		len(t.Spec.Networks) > 0 && t.Spec.Networks[0].Target == "overlay"
-	if mesh && x.NoDataPlane {
-		return FilterDataPlane
-	}
-	if c := t.Spec.ContainerSpec; c != nil {
-		allowed := "," + x.Spec.Labels[cluster.LabelAllow] + ","
-		if c.Labels[cluster.LabelPrivileged] == "true" && !strings.Contains(allowed, ",privileged,") {
-			return FilterPrivileged
-		}
-		if c.Labels[cluster.LabelDevices] != "" && !strings.Contains(allowed, ",devices,") {
-			return FilterDevices
-		}
-		if c.Labels[cluster.LabelGPUs] != "" && !strings.Contains(allowed, ",gpus,") {
-			return FilterGPUs
-		}
-	}
-	if t.Endpoint != nil {
-		for _, q := range t.Endpoint.Ports {
-			if q.PublishMode == swarm.PortConfigPublishModeHost && q.PublishedPort != 0 &&
-				x.ports[fmt.Sprint(q.PublishedPort, q.Protocol)] {
-				return FilterHostPort
-			}
-		}
-	}
-	if p.MaxReplicas > 0 && x.service >= int(p.MaxReplicas) {
-		return FilterMaxReplicas
-	}
-	return 0
+	return true
 }
 
-func (x *referenceNode) value(key string) string {
+func (x *plainNode) isOneOf(platforms []swarm.Platform) bool {
+	have := x.Description.Platform
+	have.Architecture = strings.Replace(have.Architecture, "x86_64", "amd64", 1)
+	return have.OS != "" && slices.Contains(platforms, have)
+}
+
+func usesMeshOrOverlay(t *cluster.Task) bool {
+	mesh := t.Endpoint != nil && t.Endpoint.Ports[0].PublishMode == swarm.PortConfigPublishModeIngress
+	overlay := len(t.Spec.Networks) > 0 && t.Spec.Networks[0].Target == "overlay"
+	return mesh || overlay
+}
+
+func (x *plainNode) allows(word string) bool {
+	return slices.Contains(strings.Split(x.Spec.Labels[cluster.LabelAllow], ","), word)
+}
+
+func (x *plainNode) value(key string) string {
 	switch key {
 	case "node.hostname":
 		return x.Description.Hostname
@@ -232,48 +208,41 @@ func (x *referenceNode) value(key string) string {
 	return x.Description.Engine.Labels[l]
 }
 
-// less is Swarm's order, without the id.
-func (x *referenceNode) less(y *referenceNode) bool {
-	if (x.failures >= 5 || y.failures >= 5) && x.failures != y.failures {
-		return x.failures < y.failures
-	}
-	if x.service != y.service {
-		return x.service < y.service
-	}
-	return x.total < y.total
-}
-
-func (x *referenceNode) lessID(y *referenceNode) bool { return x.less(y) || !y.less(x) && x.ID < y.ID }
-
 type referenceTree struct {
 	value   string
 	tasks   int
 	next    map[string]*referenceTree
-	nodes   []*referenceNode // candidates
+	nodes   []*plainNode // candidates
 	visited bool
 }
 
-// referencePlacement places one group.
-type referencePlacement struct {
-	w          *reference
-	t          *cluster.Task
-	left       int
-	counters   map[Filter]int
-	placements []Placement
+func (w *reference) place(t *cluster.Task, n int, now time.Time) ([]Placement, string) {
+	var nodes []*plainNode
+	for _, id := range slices.Sorted(maps.Keys(w.nodes)) {
+		nodes = append(nodes, w.node(w.nodes[id], t, now))
+	}
+	p := &plainGroup{task: t, left: n, excluded: map[Filter]int{}}
+	p.place(nodes)
+	if p.left == 0 {
+		return w.book(p.assigned), ""
+	}
+	return w.book(p.assigned), p.explain()
 }
 
-func (w *reference) place(t *cluster.Task, n int, now time.Time) ([]Placement, string) {
-	p := &referencePlacement{w: w, t: t, left: n, counters: map[Filter]int{}}
-	root := &referenceTree{}
-	passed := false
-	var prefs []swarm.PlacementPreference
-	if t.Spec.Placement != nil {
-		prefs = t.Spec.Placement.Preferences
+func (w *reference) book(tasks []*cluster.Task) (placements []Placement) {
+	w.booked = append(w.booked, tasks...)
+	for _, t := range tasks {
+		placements = append(placements, Placement{t.NodeID, t.GenericResources})
 	}
-	for _, id := range slices.Sorted(maps.Keys(w.nodes)) {
-		x := w.node(w.nodes[id], t, now)
+	return placements
+}
+
+// tree arranges the candidates by the placement preferences. The tasks on other nodes count too.
+func (p *plainGroup) tree(nodes, candidates []*plainNode) *referenceTree {
+	root := &referenceTree{}
+	for _, x := range nodes {
 		tree := root
-		for _, pref := range prefs {
+		for _, pref := range p.task.Spec.Placement.Preferences {
 			d := pref.Spread.SpreadDescriptor
 			if !strings.HasPrefix(d, "node.labels.") && !strings.HasPrefix(d, "engine.labels.") {
 				continue
@@ -289,31 +258,19 @@ func (w *reference) place(t *cluster.Task, n int, now time.Time) ([]Placement, s
 			tree = tree.next[v]
 		}
 		tree.tasks += x.service
-		if f := x.first(t); f != 0 {
-			p.counters[f]++
-			continue
+		if slices.Contains(candidates, x) {
+			tree.nodes = append(tree.nodes, x)
 		}
-		passed = true
-		tree.nodes = append(tree.nodes, x)
 	}
-	if passed {
-		clear(p.counters)
-	}
-	if n > 0 {
-		p.subtree(root, n)
-	}
-	if p.left == 0 {
-		return p.placements, ""
-	}
-	return p.placements, p.explain()
+	return root
 }
 
-func (p *referencePlacement) explain() string {
-	fs := slices.Sorted(maps.Keys(p.counters))
-	sort.SliceStable(fs, func(i, j int) bool { return p.counters[fs[i]] > p.counters[fs[j]] })
+func (p *plainGroup) explain() string {
+	fs := slices.Sorted(maps.Keys(p.excluded))
+	sort.SliceStable(fs, func(i, j int) bool { return p.excluded[fs[i]] > p.excluded[fs[j]] })
 	var parts []string
 	for _, f := range fs {
-		parts = append(parts, f.explanation(p.counters[f]))
+		parts = append(parts, f.explanation(p.excluded[f]))
 	}
 	if len(parts) == 0 {
 		return "no suitable node"
@@ -321,27 +278,13 @@ func (p *referencePlacement) explain() string {
 	return "no suitable node (" + strings.Join(parts, "; ") + ")"
 }
 
-func (p *referencePlacement) subtree(tree *referenceTree, n int) int {
+func (p *plainGroup) spread(tree *referenceTree, n int) int {
 	if tree.next == nil {
 		if tree.visited {
-			var keep []*referenceNode
-			for _, x := range tree.nodes {
-				if f := x.first(p.t); f != 0 {
-					p.counters[f]++
-				} else {
-					keep = append(keep, x)
-				}
-			}
-			if tree.nodes = keep; len(keep) > 0 {
-				clear(p.counters)
-			}
+			tree.nodes = p.filter(tree.nodes)
 		}
 		tree.visited = true
-		sort.Slice(tree.nodes, func(i, j int) bool { return tree.nodes[i].lessID(tree.nodes[j]) })
-		if len(tree.nodes) == 0 {
-			return 0
-		}
-		return p.leaf(tree.nodes, n)
+		return p.fill(tree.nodes, n)
 	}
 	scheduled, inUsable := 0, tree.tasks
 	noRoom := map[*referenceTree]bool{}
@@ -350,16 +293,16 @@ func (p *referencePlacement) subtree(tree *referenceTree, n int) int {
 		remainder := (inUsable + n - scheduled) % (len(tree.next) - len(noRoom))
 		converging = false
 		branches := slices.Collect(maps.Values(tree.next))
-		best := map[*referenceTree]*referenceNode{}
+		best := map[*referenceTree]*plainNode{}
 		for _, b := range branches {
 			best[b] = p.best(b)
 		}
 		slices.SortFunc(branches, func(a, b *referenceTree) int {
 			x, y := best[a], best[b]
 			switch {
-			case x != nil && (y == nil || x.less(y)):
+			case x != nil && (y == nil || x.isBetter(y)):
 				return -1
-			case y != nil && (x == nil || y.less(x)):
+			case y != nil && (x == nil || y.isBetter(x)):
 				return 1
 			}
 			return cmp.Compare(a.value, b.value)
@@ -373,7 +316,7 @@ func (p *referencePlacement) subtree(tree *referenceTree, n int) int {
 			if remainder > 0 {
 				part++
 			}
-			res := p.subtree(b, part)
+			res := p.spread(b, part)
 			if res < part {
 				noRoom[b] = true
 				inUsable -= b.tasks
@@ -386,86 +329,19 @@ func (p *referencePlacement) subtree(tree *referenceTree, n int) int {
 	return scheduled
 }
 
-func (p *referencePlacement) best(tree *referenceTree) *referenceNode {
-	var best *referenceNode
+func (p *plainGroup) best(tree *referenceTree) *plainNode {
+	var best *plainNode
 	for _, b := range tree.next {
-		if x := p.best(b); x != nil && (best == nil || x.lessID(best)) {
+		if x := p.best(b); x != nil && (best == nil || byRankAndID(x, best) < 0) {
 			best = x
 		}
 	}
 	for _, x := range tree.nodes {
-		if x.first(p.t) == 0 && (best == nil || x.lessID(best)) {
+		if x.firstFailed(p.task) == 0 && (best == nil || byRankAndID(x, best) < 0) {
 			best = x
 		}
 	}
 	return best
-}
-
-func (p *referencePlacement) leaf(nodes []*referenceNode, n int) int {
-	scheduled := 0
-	failed := map[int]bool{}
-	iter := 0
-	process := func(i int) bool {
-		if f := nodes[i].first(p.t); f != 0 {
-			p.counters[f]++
-			return false
-		}
-		clear(p.counters)
-		return true
-	}
-	for p.left > 0 {
-		x := nodes[iter%len(nodes)]
-		p.give(x)
-		if scheduled++; scheduled == n {
-			return scheduled
-		}
-		if iter+1 < len(nodes) {
-			if nodes[iter+1].less(x) {
-				iter++
-			}
-		} else {
-			iter++
-		}
-		start := iter
-		for failed[iter%len(nodes)] || !process(iter%len(nodes)) {
-			failed[iter%len(nodes)] = true
-			if iter++; iter-start == len(nodes) {
-				return scheduled
-			}
-		}
-	}
-	return scheduled
-}
-
-func (p *referencePlacement) give(x *referenceNode) {
-	p.left--
-	t := *p.t
-	t.NodeID = x.ID
-	t.Status.State = swarm.TaskStateAssigned
-	t.GenericResources = x.claims(&t)
-	x.take(&t, t.ServiceID)
-	p.w.booked = append(p.w.booked, &t)
-	p.placements = append(p.placements, Placement{x.ID, t.GenericResources})
-}
-
-// claims are the generic resources that the task is given.
-func (x *referenceNode) claims(t *cluster.Task) []swarm.GenericResource {
-	var out []swarm.GenericResource
-	if t.Spec.Resources == nil || t.Spec.Resources.Reservations == nil {
-		return nil
-	}
-	for _, g := range t.Spec.Resources.Reservations.GenericResources {
-		d := g.DiscreteResourceSpec
-		if names := x.named[d.Kind]; len(names) > 0 {
-			for _, v := range names[:d.Value] {
-				out = append(out, swarm.GenericResource{NamedResourceSpec: &swarm.NamedGenericResource{Kind: d.Kind, Value: v}})
-			}
-		} else if d.Value > 0 {
-			out = append(out, swarm.GenericResource{DiscreteResourceSpec: &swarm.DiscreteGenericResource{Kind: d.Kind,
-				Value: d.Value}})
-		}
-	}
-	return out
 }
 
 // check is the preassigned case.
@@ -475,10 +351,10 @@ func (w *reference) check(t *cluster.Task, nodeID string, now time.Time) (Placem
 		return Placement{}, FilterReady.explanation(1)
 	}
 	x := w.node(n, t, now)
-	if f := x.first(t); f != 0 {
+	if f := x.firstFailed(t); f != 0 {
 		return Placement{}, f.explanation(1)
 	}
-	p := &referencePlacement{w: w, t: t, left: 1}
+	p := &plainGroup{task: t, left: 1}
 	p.give(x)
-	return p.placements[0], ""
+	return w.book(p.assigned)[0], ""
 }

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"math"
+	"math/bits"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -9,17 +10,16 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// This file has the filters that depend on what a node already runs: resources, host ports and replicas per node. They
-// yield a capacity, so a group of identical tasks checks each node once. The results of the static filters, such as
-// constraints, are cached in eligibleNodes (eligible.go).
-
 // requirements is what a task needs of its node. It is computed once for a group.
 type requirements struct {
+	*rules
 	serviceID string
 	service   *taskCounts // nil if it has no active task
 	eligible  *eligibleNodes
-	spec      *swarm.TaskSpec // for explanations
+	spec      *swarm.TaskSpec
 
+	// limits has bit i set if filters[i] applies and has a capacity. A slice would cost each group an allocation.
+	limits        uint32
 	pack          bool // nodes are ranked by the strategy Pack
 	resources     bool // the task reserves something
 	cpu, mem      int64
@@ -38,6 +38,7 @@ func (a *Accounts) requirementsOf(t *cluster.Task) *requirements {
 		serviceID: t.ServiceID, service: a.services[t.ServiceID], eligible: a.eligibleFor(t), spec: &t.Spec,
 		holder: portHolder{service: t.ServiceAnnotations.Name}, pack: a.strategy.Packs(t),
 	}
+	d.rules = &d.eligible.rules
 	d.key = pendingKey{versionOf(t), d.eligible.key}
 	if r := reservations(t); r != nil && reservesAnything(r) {
 		d.resources, d.cpu, d.mem = true, r.NanoCPUs, r.MemoryBytes
@@ -52,6 +53,11 @@ func (a *Accounts) requirementsOf(t *cluster.Task) *requirements {
 	}
 	if p := t.Spec.Placement; p != nil && p.MaxReplicas > 0 {
 		d.max = int64(min(p.MaxReplicas, math.MaxInt32))
+	}
+	for i := range filters {
+		if f := &filters[i]; f.capacity != nil && f.applies(d) {
+			d.limits |= 1 << i
+		}
 	}
 	return d
 }
@@ -73,68 +79,27 @@ func (d *requirements) equal(o *requirements) bool {
 
 // firstFailed returns the first filter that the node fails, filterNone if it passes all.
 func (d *requirements) firstFailed(nd *node) Filter {
-	if !nd.ready {
-		return FilterReady
-	}
-	room, first := d.capacity(nd, d.service.count(nd.num))
+	cached := d.eligible.positions[nd.num].fails
+	room, limitedBy := d.capacity(nd, d.service.count(nd.num))
 	if room > 0 {
-		first = filterNone
+		return cached
 	}
-	// The filters that eligibleNodes has checked are between resource and host port.
-	if static := d.eligible.positions[nd.num].static; static != filterNone && first != FilterResource {
-		return static
+	for i := 0; ; i++ { // whichever of the two is listed first
+		if id := filters[i].id; id == cached || id == limitedBy {
+			return id
+		}
 	}
-	return first
 }
 
-// capacity returns how many tasks the node can take now, by the filters that depend on what it already runs, and which
-// of these filters fails for one more.
+// capacity returns how many tasks the node can take now, by the filters that have a capacity, and the first of them
+// that fails for one more. So a group checks each node once.
 func (d *requirements) capacity(nd *node, serviceTasks int32) (int32, Filter) {
 	room, first := int64(unlimited), filterNone
-	limit := func(f Filter, n int64) {
-		if n = max(n, 0); n < room {
-			room, first = n, f
+	for rest := d.limits; rest != 0; rest &= rest - 1 {
+		f := &filters[bits.TrailingZeros32(rest)]
+		if n := max(f.capacity(d, nd, serviceTasks), 0); n < room {
+			room, first = n, f.id
 		}
-	}
-	if d.resources {
-		limit(FilterResource, timesFitting(nd.cpu-nd.usedCPU, d.cpu))
-		limit(FilterResource, timesFitting(nd.mem-nd.usedMem, d.mem))
-		for _, q := range d.generic {
-			left := nd.generic[q.kind].left()
-			if left == 0 {
-				left = -1 // as in Swarm, a request for 0 fails too if none is free
-			}
-			limit(FilterResource, timesFitting(left, q.n))
-		}
-		if d.unsatisfiable {
-			limit(FilterResource, 0)
-		}
-	}
-	if len(d.ports) > 0 {
-		limit(FilterHostPort, 1)
-		for _, p := range d.ports {
-			if len(nd.ports[p]) > 0 {
-				limit(FilterHostPort, 0)
-			}
-		}
-	}
-	if d.max > 0 {
-		limit(FilterMaxReplicas, d.max-int64(serviceTasks))
 	}
 	return int32(room), first
-}
-
-// unlimited stands for any number of tasks.
-const unlimited = math.MaxInt32
-
-// timesFitting returns how often need fits into free. If more is taken than exists, nothing fits, not even a task that
-// needs 0: Swarm assigns no task with reservations to an overcommitted node.
-func timesFitting(free, need int64) int64 {
-	switch {
-	case free < 0:
-		return 0
-	case need <= 0:
-		return unlimited
-	}
-	return free / need
 }

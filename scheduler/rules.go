@@ -9,7 +9,7 @@ import (
 )
 
 // This file extracts a task's static placement rules: those that depend on a node's description, not on its load.
-// filter.go checks nodes against them.
+// filter.go checks nodes against them. A new field of rules also belongs in eligibleKey.
 
 // rules are the parts of a task that decide which nodes are eligible. needs says whether the node must allow privileged
 // containers, devices or GPUs, and feature which version of miniswarm it must run.
@@ -101,4 +101,27 @@ func (a *Accounts) withWireGuard(plugins []plugin, t *cluster.Task) []plugin {
 		}
 	}
 	return plugins
+}
+
+// hasPlugin reports whether the node's engine has the plugin. It is true for a node that has not described its engine
+// yet, and for log plugins if the engine reports none at all.
+func hasPlugin(want plugin, n *cluster.Node) bool {
+	if want == wireGuardPlugin && !n.WireGuard().Unsupported {
+		return true
+	}
+	e := &n.Description.Engine
+	if e.EngineVersion == "" && len(e.Plugins) == 0 &&
+		len(cluster.WithFeatureLevel(cluster.WithVolumes(n.Description, nil), cluster.BaseFeatureLevel).Engine.Labels) == 0 {
+		return true
+	}
+	reports := false
+	for _, p := range e.Plugins {
+		if p.Type != want.kind {
+			continue
+		}
+		if reports = true; p.Name == want.name || p.Name == want.name+":latest" {
+			return true
+		}
+	}
+	return want.kind == pluginLog && !reports
 }

@@ -106,7 +106,7 @@ func (a *Accounts) scoreNodes(t *cluster.Task, d *requirements, now time.Time) (
 		scores, a.scoring.err = a.scoring.score(t, nodes)
 	}
 	var branchTasks map[string]int
-	if len(d.eligible.rules.spread) > 0 {
+	if len(d.rules.spread) > 0 {
 		branchTasks = d.branchTasks()
 	}
 	for i, n := range nodes {
@@ -123,7 +123,7 @@ func (a *Accounts) scoreNodes(t *cluster.Task, d *requirements, now time.Time) (
 			c.failures = int32(n.RecentFailures)
 		}
 		var path []string
-		for _, descriptor := range d.eligible.rules.spread {
+		for _, descriptor := range d.rules.spread {
 			value, _ := label(descriptor, n.Node)
 			path = append(path, value)
 			c.branches = append(c.branches, branchTasks[branchKey(path)])
@@ -228,4 +228,11 @@ func whyScored(best, next scoredNode) string {
 		tie = b + " has fewer tasks in total"
 	}
 	return fmt.Sprintf("%s and %s both have the score %s; %s", b, n, best.score, tie)
+}
+
+func boolInt(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
 }

@@ -5,33 +5,28 @@ import (
 	"slices"
 )
 
-// This file implements placement preferences, such as spread=node.labels.zone. They arrange the nodes in a tree
-// (tree.go): a branch is one value of a label, and a leaf holds the nodes. A group of identical tasks is divided
-// recursively among the branches, and fill (fill.go) then chooses the nodes within each leaf.
-
 // spread assigns up to want tasks to nodes of a branch and returns how many it assigned. want may be more than are
 // left.
 //
-// Every branch is to end with the same number of the service's tasks. What a branch cannot take goes to the others in a
-// further round, and the remainder goes to the first branches, one task each. Swarm leaves the order of branches to
-// chance. Here the branch with the best node comes first: with a fixed order, all services with one replica would end
-// up in the same branch.
-//
-// The share is computed as if branches with more tasks could give some away. They cannot, so the first branches are
-// filled up to the share and the last ones may get fewer. Swarm does the same.
+// Every branch below is to end with the same number of the service's tasks. What one cannot take goes to the others in
+// a further round.
 func (p *groupPlacement) spread(b *branch, want int) int {
 	if b.leaf != nil {
 		return p.placementOn(b.leaf).fill(want)
 	}
-	took, usable, tasks := 0, len(b.children), b.tasks
+	took := 0
+	usable, tasks := len(b.children), b.tasks // the branches that are not full, and the tasks that they had
 	full := make([]bool, len(b.children))
 	order := make([]int, len(b.children))
 	for i := range order {
 		order[i] = i
 	}
 	for progress := true; took != want && usable > 0 && progress; {
-		share, remainder := (tasks+want-took)/usable, (tasks+want-took)%usable
 		progress = false
+		// As in Swarm, the share is computed as if branches with more tasks could give some away. They cannot, so the
+		// first branches are filled up to the share and the last ones may get fewer.
+		total := tasks + want - took
+		share, remainder := total/usable, total%usable
 		p.rankBranches(b.children, order)
 		for _, i := range order {
 			c := b.children[i]
@@ -41,7 +36,7 @@ func (p *groupPlacement) spread(b *branch, want int) int {
 			progress = true
 			part := share - c.tasks
 			if remainder > 0 {
-				part++
+				part++ // the remainder goes to the first branches, one task each
 			}
 			n := p.spread(c, part)
 			switch {
@@ -68,21 +63,23 @@ func (b *branch) hasShare(share, remainder int) bool {
 }
 
 // rankBranches sorts order, which has indexes of branches, by the best node of each branch. Full branches come last.
+// Swarm leaves this order to chance. With a fixed one, all services with one replica would end up in the same branch.
 func (p *groupPlacement) rankBranches(branches []*branch, order []int) {
 	best := make([]*candidate, len(branches))
 	for i, b := range branches {
 		best[i] = p.best(b)
 	}
 	slices.SortFunc(order, func(i, j int) int {
-		switch x, y := best[i], best[j]; {
-		case x == nil || y == nil:
-			if (x == nil) != (y == nil) {
-				return cmp.Compare(boolInt(x == nil), boolInt(y == nil))
-			}
+		x, y := best[i], best[j]
+		switch {
+		case x == nil && y == nil:
 			return cmp.Compare(i, j)
-		default:
-			return cmp.Or(x.compare(y), cmp.Compare(i, j))
+		case x == nil:
+			return 1
+		case y == nil:
+			return -1
 		}
+		return cmp.Or(x.compare(y), cmp.Compare(i, j))
 	})
 }
 
@@ -98,11 +95,4 @@ func (p *groupPlacement) best(b *branch) *candidate {
 		}
 	}
 	return best
-}
-
-func boolInt(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
 }
