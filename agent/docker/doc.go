@@ -6,6 +6,7 @@
 // stop.go. Every step may be repeated, because an object that exists already counts as success. So the agent and the
 // engine may restart at any time.
 //
+//   - hooks.go lists in order what preparing and starting do.
 //   - runtime.go has what the controllers of a node share, and inspect.go records the state of a container.
 //   - container.go translates a task to the engine's configuration of a container.
 //   - firsthealth.go and readiness.go decide when a new container counts as running.

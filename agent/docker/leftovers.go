@@ -60,22 +60,22 @@ func ofDockerSwarm(c container.Summary, engine swarm.Info) bool {
 }
 
 // checkVolumesAreFree keeps a task from becoming the second writer of a volume.
-func (c *Controller) checkVolumesAreFree(ctx context.Context, node Node) error {
-	x, err := expand(c.task, node)
+func (l *launch) checkVolumesAreFree(ctx context.Context) error {
+	x, err := expand(l.task, l.node)
 	volumes := slices.DeleteFunc(slices.Clone(x.mounts), func(m mount.Mount) bool {
 		return m.Type != mount.TypeVolume || m.Source == ""
 	})
 	if len(volumes) == 0 {
 		return err
 	}
-	left, err := Leftovers(ctx, c.rt.Engine, node.ID)
+	left, err := Leftovers(ctx, l.rt.Engine, l.node.ID)
 	for _, old := range left {
 		for _, has := range old.Mounts {
 			if slices.ContainsFunc(volumes, func(m mount.Mount) bool { return m.Source == has.Name }) {
 				return fmt.Errorf("%w %s (see 'miniswarm doctor'): %s is left from this machine's earlier membership "+
 					"in a cluster, and still runs; the task starts after "+
 					"'docker stop %.12[4]s && docker rm %.12[4]s' on %[5]s",
-					ErrVolumeInUse, has.Name, old.Labels[LabelTaskName], old.ID, node.Description.Hostname)
+					ErrVolumeInUse, has.Name, old.Labels[LabelTaskName], old.ID, l.node.Description.Hostname)
 			}
 		}
 	}

@@ -39,12 +39,12 @@ func NodeNetworks(ctx context.Context, e Engine) (map[string]string, error) {
 }
 
 // checkNodeNetworks does not create a missing network, because its subnet and options are unknown.
-func (c *Controller) checkNodeNetworks(ctx context.Context, n Node) error {
-	m, err := nodenetwork.Parse(c.task.Spec.ContainerSpec)
+func (l *launch) checkNodeNetworks(ctx context.Context) error {
+	m, err := nodenetwork.Parse(l.task.Spec.ContainerSpec)
 	if err != nil || len(m.Networks) == 0 {
 		return err
 	}
-	drivers, err := NodeNetworks(ctx, c.rt.Engine)
+	drivers, err := NodeNetworks(ctx, l.rt.Engine)
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (c *Controller) checkNodeNetworks(ctx context.Context, n Node) error {
 		if drivers[name] != network.NetworkBridge {
 			return fmt.Errorf("%s has %w %s; run 'docker network create %[3]s' there, with its former options such as "+
 				"--subnet, or deploy the stack again if an overlay network has replaced it",
-				n.Description.Hostname, ErrNoBridge, name)
+				l.node.Description.Hostname, ErrNoBridge, name)
 		}
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/volume"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -23,21 +22,21 @@ type VolumeInspector interface {
 // volumes that a deploy key has deployed, its "own" volumes, in a label. Such a volume is refused if it already exists
 // on this node with a driver, with options, or for another stack. The engine would mount it as it is, and its options
 // may lead to the host's files or to a server.
-func (c *Controller) checkOwnVolumes(ctx context.Context, mounts []mount.Mount) error {
-	own := strings.Split(c.task.Labels[cluster.LabelOwnVolumes], ",")
-	for _, m := range mounts {
-		if m.Source == "" || !slices.Contains(own, m.Source) || c.rt.Volumes == nil {
+func (l *launch) checkOwnVolumes(ctx context.Context) error {
+	own := strings.Split(l.task.Labels[cluster.LabelOwnVolumes], ",")
+	for _, m := range l.want.Host.Mounts {
+		if m.Source == "" || !slices.Contains(own, m.Source) || l.rt.Volumes == nil {
 			continue
 		}
 		if setsDriverOptions(m.VolumeOptions) { // only administrators deploy options
 			continue
 		}
-		v, err := c.rt.Volumes.InspectVolume(ctx, m.Source)
+		v, err := l.rt.Volumes.InspectVolume(ctx, m.Source)
 		switch {
 		case cerrdefs.IsNotFound(err):
 		case err != nil:
 			return fmt.Errorf("inspect volume %s: %w", m.Source, err)
-		case !isPlainVolume(v), c.isOfOtherStack(v):
+		case !isPlainVolume(v), l.isOfOtherStack(v):
 			return fmt.Errorf("volume %s on this node has a driver, options or another stack, and a restricted key "+
 				"may not use it; give the stack's volume another name", m.Source)
 		}

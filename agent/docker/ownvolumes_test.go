@@ -33,7 +33,9 @@ func TestAKeysVolumeMustBePlain(t *testing.T) {
 	for name, refused := range map[string]bool{
 		"new": false, "plain": false, "unrecorded": false, "other": true, "bind": true, "plugin": true,
 	} {
-		err := c.checkOwnVolumes(t.Context(), []mount.Mount{{Type: mount.TypeVolume, Source: name}})
+		l := &launch{Controller: c, want: &Container{}}
+		l.want.Host.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: name}}
+		err := l.checkOwnVolumes(t.Context())
 		if (err != nil) != refused {
 			t.Errorf("%s: %v", name, err)
 		}

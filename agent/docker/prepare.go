@@ -18,89 +18,81 @@ import (
 // Prepare makes the task's networks, pulls its image and creates its container. It continues with a container that
 // exists already.
 func (c *Controller) Prepare(ctx context.Context) error {
-	if c.MayPrepare != nil {
-		if err := c.MayPrepare(); err != nil {
-			return err
-		}
+	l := &launch{Controller: c}
+	return runHooks(ctx, l.prepareHooks())
+}
+
+func (l *launch) mayPrepare(context.Context) error {
+	if l.MayPrepare == nil {
+		return nil
 	}
-	names, gateways := map[string]string{}, map[string]netip.Addr{} // by network id
-	node := c.rt.Node()
-	if err := c.checkVolumesAreFree(ctx, node); err != nil {
-		return err
-	}
-	if err := c.checkNodeNetworks(ctx, node); err != nil {
-		return err
-	}
-	for _, n := range networksOf(c.task.NetworksAttachments) {
+	return l.MayPrepare()
+}
+
+func (l *launch) readNode(context.Context) error {
+	l.node = l.rt.Node()
+	return nil
+}
+
+func (l *launch) makeNetworks(ctx context.Context) (err error) {
+	l.networks = map[string]string{}
+	gateways := map[string]netip.Addr{} // by network id
+	for _, n := range networksOf(l.task.NetworksAttachments) {
 		if bridges.IsLocal(n) {
-			name, err := bridges.MakeLocal(ctx, c.rt.Networks, n)
-			if err != nil {
+			if l.networks[n.ID], err = bridges.MakeLocal(ctx, l.rt.Networks, n); err != nil {
 				return err
 			}
-			names[n.ID] = name
 			continue
 		}
 		var gateway netip.Prefix
-		if node.FixedAddresses {
-			var err error
-			if gateway, err = c.rt.Attachment(ctx, n.ID); err != nil {
+		if l.node.FixedAddresses {
+			if gateway, err = l.rt.Attachment(ctx, n.ID); err != nil {
 				return err
 			}
 		}
-		name, err := c.rt.Networks.Make(ctx, Bridge(n, gateway))
-		if err != nil {
+		if l.networks[n.ID], err = l.rt.Networks.Make(ctx, Bridge(n, gateway)); err != nil {
 			return err
 		}
-		names[n.ID], gateways[n.ID] = name, gateway.Addr()
+		gateways[n.ID] = gateway.Addr()
 	}
-	if node.Names {
-		node.Resolver = resolver(c.task.NetworksAttachments, gateways)
+	if l.node.Names {
+		l.node.Resolver = resolver(l.task.NetworksAttachments, gateways)
 	}
-	spec := c.task.Spec.ContainerSpec
-	warning, err := c.rt.Images.ensure(ctx, c.task, c.rt.Offline)
+	return nil
+}
+
+func (l *launch) pullImage(ctx context.Context) error {
+	warning, err := l.rt.Images.ensure(ctx, l.task, l.rt.Offline)
 	if err != nil {
 		return err
 	}
-	c.setPullError(warning)
+	l.setPullError(warning)
 	if warning != nil {
-		c.log.Warn("pull failed, using local image", "image", spec.Image, "err", warning,
+		l.log.Warn("pull failed, using local image", "image", l.task.Spec.ContainerSpec.Image, "err", warning,
 			"todo", "if you need the registry's version, fix what made the pull fail, "+
 				"then run 'miniswarm service update --force SERVICE' on a manager")
 	}
-	want, err := Translate(c.task, node, names)
-	if err != nil {
+	return nil
+}
+
+func (l *launch) translate(context.Context) (err error) {
+	if l.want, err = Translate(l.task, l.node, l.networks); err != nil {
 		return err
 	}
-	c.askForIPv6(want, names)
-	c.adaptDNS(want, node)
-	if err := c.makeFiles(ctx); err != nil {
-		return err
+	l.askForIPv6(l.want, l.networks)
+	l.adaptDNS(l.want, l.node)
+	return nil
+}
+
+func (l *launch) beforeCreate(ctx context.Context) error {
+	if l.BeforeCreate == nil {
+		return nil
 	}
-	if err := c.checkOwnVolumes(ctx, want.Host.Mounts); err != nil {
-		return err
-	}
-	if c.BeforeCreate != nil {
-		if err := c.BeforeCreate(ctx, want); err != nil {
-			return err
-		}
-	}
-	if err := c.provideProjectMounts(ctx, want); err != nil {
-		return err
-	}
-	c.forwardServiceNames(want, node, names)
-	if err := c.createWithHosts(ctx, want, node); err != nil {
-		return c.explainMissingFiles(err)
-	}
-	if err := c.provideLateSubpaths(ctx, want); err != nil {
-		return err
-	}
-	if err := c.prepareHosts(ctx); err != nil {
-		return err
-	}
-	if err := c.checkDomainPorts(ctx); err != nil {
-		return err
-	}
-	return c.Readiness.awaitLeader(ctx)
+	return l.BeforeCreate(ctx, l.want)
+}
+
+func (l *launch) createContainer(ctx context.Context) error {
+	return l.explainMissingFiles(l.createWithHosts(ctx, l.want, l.node))
 }
 
 // networksOf returns the networks that the engine needs for a task, without predefined ones.

@@ -21,31 +21,31 @@ type ProjectMounts interface {
 	Provide(ctx context.Context, taskID string, mounts []mount.Mount, adapt func(string, fs.FileInfo) error) error
 }
 
-func (c *Controller) provideProjectMounts(ctx context.Context, want *Container) error {
-	hasSubpaths := c.rt.Project != nil && slices.ContainsFunc(want.Host.Mounts, projectmounts.WritesToSubpath)
-	if !hasSubpaths && !slices.ContainsFunc(want.Host.Mounts, cluster.IsProjectMount) {
+func (l *launch) provideProjectMounts(ctx context.Context) error {
+	hasSubpaths := l.rt.Project != nil && slices.ContainsFunc(l.want.Host.Mounts, projectmounts.WritesToSubpath)
+	if !hasSubpaths && !slices.ContainsFunc(l.want.Host.Mounts, cluster.IsProjectMount) {
 		return nil
 	}
-	if c.rt.Project == nil {
+	if l.rt.Project == nil {
 		return errors.New("this node cannot provide a project's files; this is a bug in miniswarm, please report it")
 	}
-	adapt, err := FileAdapter(ctx, c.rt)
+	adapt, err := FileAdapter(ctx, l.rt)
 	if err != nil {
 		return err
 	}
-	return c.rt.Project.Provide(ctx, c.task.ID, want.Host.Mounts, adapt)
+	return l.rt.Project.Provide(ctx, l.task.ID, l.want.Host.Mounts, adapt)
 }
 
 // provideLateSubpaths creates the subpaths of the volumes that the new container also mounts whole. The engine has
 // filled those from the image by now.
-func (c *Controller) provideLateSubpaths(ctx context.Context, want *Container) error {
-	subpaths := slices.DeleteFunc(slices.Clone(want.Host.Mounts), func(m mount.Mount) bool {
+func (l *launch) provideLateSubpaths(ctx context.Context) error {
+	subpaths := slices.DeleteFunc(slices.Clone(l.want.Host.Mounts), func(m mount.Mount) bool {
 		return !projectmounts.WritesToSubpath(m) || cluster.IsProjectMount(m)
 	})
-	if c.rt.Project == nil || len(subpaths) == 0 {
+	if l.rt.Project == nil || len(subpaths) == 0 {
 		return nil
 	}
-	return c.rt.Project.Provide(ctx, c.task.ID, subpaths, nil)
+	return l.rt.Project.Provide(ctx, l.task.ID, subpaths, nil)
 }
 
 // ProjectEdits applies edits, which are changes to a project's directories between deployments, to the volumes that

@@ -23,21 +23,21 @@ type newDirectories interface {
 
 // grantRootAccess prepares the volumes that replace missing directories of a project. Only the created container shows
 // the image's user.
-func (c *Controller) grantRootAccess(ctx context.Context, have container.InspectResponse) error {
-	project, ok := c.rt.Project.(newDirectories)
-	if !ok || c.task.Spec.ContainerSpec == nil {
+func (l *launch) grantRootAccess(ctx context.Context) error {
+	project, ok := l.rt.Project.(newDirectories)
+	if !ok || l.task.Spec.ContainerSpec == nil {
 		return nil
 	}
-	for _, m := range c.task.Spec.ContainerSpec.Mounts {
+	for _, m := range l.task.Spec.ContainerSpec.Mounts {
 		if id, ok := cluster.Seed(m); !ok || id != "" || m.VolumeOptions.NoCopy {
 			continue
 		}
-		info, err := c.rt.info.get(ctx, c.rt.Engine, c.rt.Watcher.Epoch())
+		info, err := l.rt.info.get(ctx, l.rt.Engine, l.rt.Watcher.Epoch())
 		if err != nil {
 			return err
 		}
 		uid, gid := engineclient.RemappedRoot(info)
-		limited := isLimitedRoot(have.Config.User, have.HostConfig)
+		limited := isLimitedRoot(l.have.Config.User, l.have.HostConfig)
 		if err := project.FirstUse(ctx, m.Source, limited, uid, gid); err != nil {
 			return fmt.Errorf("cannot prepare the mount at %s: %w", m.Target, err)
 		}

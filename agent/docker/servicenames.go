@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -16,41 +17,42 @@ const noContainer = "-"
 //
 // The engine does not look up the alias of a link among a network's containers, and forwards it if the link's target
 // does not exist (Sandbox.resolveName in libnetwork). The links of a running container cannot be changed, so this
-// covers the names that exist now. networks has the engine's networks by id.
-func (c *Controller) forwardServiceNames(want *Container, n Node, networks map[string]string) {
-	if !n.Resolver.IsValid() || c.rt.ServiceNames == nil {
-		return
+// covers the names that exist now.
+func (l *launch) forwardServiceNames(context.Context) error {
+	if !l.node.Resolver.IsValid() || l.rt.ServiceNames == nil {
+		return nil
 	}
-	membership := nodenetwork.Of(&c.task.Spec)
-	names := strings.Fields(c.task.ServiceAnnotations.Labels[nodenetwork.LabelPeers])
-	for _, a := range c.task.NetworksAttachments {
-		for _, name := range c.rt.ServiceNames(a.Network.ID) {
+	membership := nodenetwork.Of(&l.task.Spec)
+	names := strings.Fields(l.task.ServiceAnnotations.Labels[nodenetwork.LabelPeers])
+	for _, a := range l.task.NetworksAttachments {
+		for _, name := range l.rt.ServiceNames(a.Network.ID) {
 			names = append(names, name, strings.ToLower(name)) // links are case-sensitive
 		}
 	}
-	names = append(names, want.Config.Hostname)
+	names = append(names, l.want.Config.Hostname)
 	names = slices.DeleteFunc(names, func(name string) bool { return name == "" || strings.Contains(name, ":") })
 	slices.Sort(names)
 	names = slices.Compact(names)
 	forwardOn := func(network string, isIngress bool) {
-		i := slices.IndexFunc(want.Networks, func(to Connection) bool { return to.Network == network })
+		i := slices.IndexFunc(l.want.Networks, func(to Connection) bool { return to.Network == network })
 		if i < 0 {
 			return
 		}
-		endpoint := &want.Networks[i].Endpoint
+		endpoint := &l.want.Networks[i].Endpoint
 		for _, name := range names {
 			// The container's own name stays its own address, also for programs that do not read /etc/hosts.
-			if isIngress || !strings.EqualFold(name, want.Config.Hostname) {
+			if isIngress || !strings.EqualFold(name, l.want.Config.Hostname) {
 				endpoint.Links = append(endpoint.Links, noContainer+":"+name)
 			}
 		}
 	}
-	for _, a := range c.task.NetworksAttachments {
+	for _, a := range l.task.NetworksAttachments {
 		if !bridges.IsLocal(a.Network) {
-			forwardOn(networks[a.Network.ID], isIngress(a))
+			forwardOn(l.networks[a.Network.ID], isIngress(a))
 		}
 	}
 	for _, network := range membership.Names() { // another project there may have a "db" too
 		forwardOn(network, false)
 	}
+	return nil
 }

@@ -132,31 +132,34 @@ func (c *Controller) startIfCreated(ctx context.Context) error {
 		c.process.mayRun = true
 		return c.stopIfHalfStarted(ctx, have)
 	}
-	if err := c.killUnrecorded(ctx); err != nil {
-		return err
-	}
-	c.process.mayRun = false
-	// The files exist, unless the machine was restarted since Prepare.
-	if err := c.makeFiles(ctx); err != nil {
-		return err
-	}
-	if err := c.fillHosts(ctx, have); err != nil {
-		return err
-	}
-	if err := c.mayStart(ctx); err != nil { // the next calls change the replica's data
-		return err
-	}
-	if c.BeforeStart != nil {
-		if err := c.BeforeStart(ctx, have); err != nil {
-			return err
-		}
-	}
-	if err := c.grantRootAccess(ctx, have); err != nil {
-		return err
-	}
-	BringEdits(ctx, c.rt, c.task) // not in Prepare: the task before this one may write until it has stopped
-	return c.start(ctx, have.ID)
+	l := &launch{Controller: c, have: have}
+	return runHooks(ctx, l.startHooks())
 }
+
+// endEarlierAttempt makes sure that no process is left from a start that the engine has not recorded.
+func (l *launch) endEarlierAttempt(ctx context.Context) error {
+	if err := l.killUnrecorded(ctx); err != nil {
+		return err
+	}
+	l.process.mayRun = false
+	return nil
+}
+
+func (l *launch) writeHosts(ctx context.Context) error { return l.fillHosts(ctx, l.have) }
+
+func (l *launch) beforeStart(ctx context.Context) error {
+	if l.BeforeStart == nil {
+		return nil
+	}
+	return l.BeforeStart(ctx, l.have)
+}
+
+func (l *launch) bringEdits(ctx context.Context) error {
+	BringEdits(ctx, l.rt, l.task) // not in Prepare: the task before this one may write until it has stopped
+	return nil
+}
+
+func (l *launch) startContainer(ctx context.Context) error { return l.start(ctx, l.have.ID) }
 
 func (c *Controller) mayStart(ctx context.Context) error {
 	if c.MayStart == nil {
