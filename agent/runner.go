@@ -42,6 +42,7 @@ type controller interface {
 	Remove(ctx context.Context) error
 	Discard() error
 	Status() (swarm.ContainerStatus, swarm.PortStatus)
+	IPv6() protocol.IPv6
 }
 
 // runner moves one task towards its desired state: it repeatedly asks taskstep.Next for the next step, has the
@@ -187,29 +188,27 @@ func (r *runner) run(ctx context.Context) (containerRemoved bool) {
 	pauses := retry.Pauses{Min: minRetry, Max: maxRetry}
 	for ctx.Err() == nil {
 		r.mu.Lock()
-		removed, s := r.removed, taskstep.Next(r.status.State, r.task.DesiredState)
+		removed := r.removed
+		s := taskstep.Next(r.status.State, r.task.DesiredState)
 		r.mu.Unlock()
-		if removed {
+		var pause <-chan time.Time // nil: only a change ends the wait
+		switch {
+		case removed:
 			return r.removeContainer(ctx)
-		}
-		if s == taskstep.None {
+		case s == taskstep.None:
 			if r.ctl != nil {
 				r.retry(ctx, "stop", r.ctl.ConfirmStop)
 			}
-			select {
-			case <-ctx.Done():
-			case <-r.changed:
-			}
-			continue
-		}
-		if r.take(ctx, s) {
+		case r.take(ctx, s):
 			pauses.Reset()
 			continue
+		default: // the step must be repeated
+			pause = time.After(pauses.Next())
 		}
 		select {
 		case <-ctx.Done():
 		case <-r.changed:
-		case <-time.After(pauses.Next()):
+		case <-pause:
 		}
 	}
 	return false
@@ -221,12 +220,12 @@ func (r *runner) take(ctx context.Context, s taskstep.Step) bool {
 	switch {
 	case err == nil:
 		r.recordSuccess(ctx, s)
-	case errors.Is(err, errDesiredChanged):
-	case ctx.Err() != nil:
+	case errors.Is(err, errDesiredChanged): // run chooses another step
+	case ctx.Err() != nil: // the agent is stopping, and its next start continues the task
 	case retryable(err):
 		r.showError(err)
 		return false
-	case s == taskstep.Stop:
+	case s == taskstep.Stop: // if the task ended here, its replacement could start beside a running container
 		if log, _ := r.cannotStop.Failed(time.Now(), err.Error()); log {
 			r.log.Error("cannot stop container, retrying", "err", err,
 				"todo", "if this persists, read the engine's log: 'journalctl -u docker'")
@@ -279,7 +278,8 @@ func retryable(err error) bool {
 // engine that cannot describe a container has not stopped it. It returns false if ctx ended first.
 func (r *runner) ensureStopped(ctx context.Context, s taskstep.Step, err error) bool {
 	mayHaveStarted := s == taskstep.Start || s == taskstep.Wait
-	if _, exited := errors.AsType[*docker.ExitError](err); exited || !mayHaveStarted {
+	_, exited := errors.AsType[*docker.ExitError](err)
+	if exited || !mayHaveStarted {
 		return true
 	}
 	return r.retry(ctx, "stop", r.ctl.Shutdown)
@@ -288,7 +288,7 @@ func (r *runner) ensureStopped(ctx context.Context, s taskstep.Step, err error) 
 // perform does the work of a step. A change of the desired state interrupts all steps except stopping.
 func (r *runner) perform(ctx context.Context, s taskstep.Step) error {
 	if s == taskstep.Accept || s == taskstep.ToPreparing || s == taskstep.ToStarting {
-		return nil
+		return nil // these only change the state
 	}
 	if s == taskstep.Stop {
 		if r.ctl == nil {
@@ -347,7 +347,8 @@ func (r *runner) advance(state swarm.TaskState, message string) {
 // fail ends the task. The status keeps the message of the last state that the task reached, as in Swarm.
 func (r *runner) fail(err error) {
 	r.update(func(st *swarm.TaskStatus) {
-		st.State, st.Err, r.cause = taskstep.StateAfterFailure(st.State), err.Error(), docker.CauseOf(err)
+		st.State, st.Err = taskstep.StateAfterFailure(st.State), err.Error()
+		r.cause = docker.CauseOf(err)
 		if _, exited := errors.AsType[*docker.ExitError](err); exited && r.task.OneOff != nil {
 			r.cause = cluster.CauseExited
 		}
@@ -369,40 +370,47 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	r.mu.Lock()
 	st := r.status
 	change(&st)
-	var ipv6 protocol.IPv6
-	if ctl, ok := r.ctl.(interface{ IPv6() protocol.IPv6 }); ok && st.State == swarm.TaskStateRunning {
-		ipv6 = ctl.IPv6()
-	}
-	var exposed protocol.ExposedPorts
-	cause := r.cause
-	if ctl, ok := r.ctl.(*docker.Controller); ok && mayGetTraffic(st) {
-		exposed, cause = ctl.ExposedPorts(), ctl.Readiness.Cause()
-	}
-	st.Message = ipv6.Message(exposed.Message(st.Message))
-	st.Timestamp = time.Now().UTC()
-	if r.ctl != nil && reportsContainer(r.task, st.State) {
-		cs, ports := r.ctl.Status()
-		if c := r.container(); c != nil && st.State == swarm.TaskStateStarting && r.awaitsHealth(c, st) {
-			cs.PID = 0 // a starting task that reports a PID could get traffic; see outcome.Held
-		}
-		st.ContainerStatus, st.PortStatus = &cs, ports
-	}
-	r.status = st
+	t, report := r.task, r.describeLocked(st)
+	r.status = report.Status
 	r.notifyLocked()
-	t, report := r.task, protocol.TaskStatus{ID: r.task.ID, Status: st}
-	if c := r.container(); c != nil {
-		report.SlowStart = c.SlowStart()
-	}
-	listens := r.listened && st.State == swarm.TaskStateStarting
-	if cause != "" || len(exposed) > 0 || listens {
-		report.Details = &cluster.StatusDetails{Cause: cause, ExposedPorts: exposed, ListensUnhealthy: listens}
-	}
 	r.mu.Unlock()
 	r.log.Debug("task state changed", "state", st.State, "err", st.Err)
 	r.report(t, report)
 	if cluster.Terminal(st.State) {
 		r.discard()
 	}
+}
+
+// describeLocked adds to a status what the controller knows.
+func (r *runner) describeLocked(st swarm.TaskStatus) protocol.TaskStatus {
+	c := r.container()
+	starting := st.State == swarm.TaskStateStarting
+	var ipv6 protocol.IPv6
+	if r.ctl != nil && st.State == swarm.TaskStateRunning {
+		ipv6 = r.ctl.IPv6()
+	}
+	details := cluster.StatusDetails{Cause: r.cause, ListensUnhealthy: r.listened && starting}
+	if c != nil && mayGetTraffic(st) {
+		details.ExposedPorts, details.Cause = c.ExposedPorts(), c.Readiness.Cause()
+	}
+	st.Message = protocol.ExposedPorts(details.ExposedPorts).Message(st.Message)
+	st.Message = ipv6.Message(st.Message)
+	st.Timestamp = time.Now().UTC()
+	if r.ctl != nil && reportsContainer(r.task, st.State) {
+		cs, ports := r.ctl.Status()
+		if c != nil && starting && r.awaitsHealth(c, st) {
+			cs.PID = 0 // a starting task that reports a PID could get traffic; see outcome.Held
+		}
+		st.ContainerStatus, st.PortStatus = &cs, ports
+	}
+	report := protocol.TaskStatus{ID: r.task.ID, Status: st}
+	if c != nil {
+		report.SlowStart = c.SlowStart()
+	}
+	if details.Cause != "" || len(details.ExposedPorts) > 0 || details.ListensUnhealthy {
+		report.Details = &details
+	}
+	return report
 }
 
 // mayGetTraffic reports whether the leader may route to a task. That includes a starting task whose container runs, and

@@ -280,7 +280,9 @@ func (a *applier) applyConf(e *raftpb.Entry) error {
 	}
 	a.conf, a.published = conf, nil
 	a.removed = change.apply(a.members, a.removed)
-	a.selfRemoved = a.selfRemoved || change.Kind == confRemove && change.Member.RaftID == a.s.self
+	if change.Kind == confRemove && change.Member.RaftID == a.s.self {
+		a.selfRemoved = true
+	}
 	if change.Kind == confAdd {
 		a.s.storage.requireIndex(e.GetIndex())
 		if a.s.Leadership().Leader {

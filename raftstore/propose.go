@@ -105,8 +105,9 @@ func (s *Store) Update(ctx context.Context, build func(*cluster.Snapshot) (*clus
 			continue
 		}
 		r := s.propose(ctx, txn)
-		// A conflict with the same state that build saw would happen again each time.
-		if r.err == nil || !cluster.Retryable(r.err) || r.before == snap.Index() || ctx.Err() != nil {
+		conflict := r.err != nil && cluster.Retryable(r.err)
+		wouldRepeat := r.before == snap.Index() // no write came between, so build would return the same
+		if !conflict || wouldRepeat || ctx.Err() != nil {
 			return r.index, r.err
 		}
 		if snap, err = s.leaderSnapshot(ctx); err != nil {

@@ -129,7 +129,8 @@ func (l *loop) slowTick() time.Duration {
 
 // step passes the items from the inbox to raft.
 func (l *loop) step(in inboxItems) {
-	if l.writes -= in.appended; in.appended > 0 || l.writes == 0 {
+	l.writes -= in.appended
+	if in.appended > 0 || l.writes == 0 {
 		l.diskProgress = l.ticks
 	}
 	if in.appended > 0 {
@@ -305,7 +306,9 @@ func (l *loop) publishReachable() {
 
 // publishLeaderSeen publishes the present time if there is a leader.
 func (l *loop) publishLeaderSeen() {
-	if at, heard := l.lastHeard[l.role.leader]; l.role.leads || heard && at+1 >= l.ticks {
+	at, heard := l.lastHeard[l.role.leader]
+	justHeard := heard && at+1 >= l.ticks
+	if l.role.leads || justHeard {
 		now := time.Now()
 		l.s.leaderSeen.Store(&now)
 	}

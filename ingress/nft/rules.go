@@ -131,7 +131,6 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 	// If the ACK of conntrack/wake.go were tracked, the client's next connection from that port would count as its reply.
 	wakes := rule{"waking a client opens no connection", match(protocol(unix.IPPROTO_TCP),
 		transport(4, make([]byte, 8)...), transport(13, 0x10), []expr.Any{&expr.Notrack{}})}
-	members, drop := f.onlyMembers(base), verdict(expr.VerdictDrop)
 	chains := []baseChain{
 		{chain("untracked", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300), untracked},
 		{chain("untracked-local", nftables.ChainTypeFilter, nftables.ChainHookOutput, -300),
@@ -147,9 +146,7 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 				},
 			)},
 			{"remember the entry node", match(
-				f.destinationIn(
-					base.Ingress,
-				),
+				f.destinationIn(base.Ingress),
 				connection(original),
 				loadNeighbour(),
 				[]expr.Any{mapped(setPeers), markConnection()},
@@ -160,27 +157,7 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 		{chain("enter-local", nftables.ChainTypeNAT, nftables.ChainHookOutput, -110),
 			f.enterRules(nil, "published ports, from this node itself")},
 		{chain("protect", nftables.ChainTypeFilter, nftables.ChainHookForward, -10), f.protectContainers(base)},
-		{chain("refuse", nftables.ChainTypeFilter, nftables.ChainHookInput, -10), slices.Concat(members, f.only(ipv4,
-			protectDNS(unix.IPPROTO_UDP),
-			protectDNS(unix.IPPROTO_TCP),
-		), f.holdAddresses(drop), f.refuseBound(), f.only(ipv4, exemptDNS()), f.holdPorts(drop), f.only(ipv4,
-			rule{"no backend: reset", match(protocol(unix.IPPROTO_TCP), newConnection(), loadPort(),
-				[]expr.Any{inSet(setPublished), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}})},
-			rule{"no backend: unreachable", match(protocol(unix.IPPROTO_UDP), newConnection(), loadPort(),
-				[]expr.Any{inSet(setPublished), &expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: f.portUnreachable}})},
-		), f.toProxy(), []rule{
-			{"no backend of a virtual address: reset", match(protocol(unix.IPPROTO_TCP), newConnection(),
-				[]expr.Any{f.loadDestination(reg), inSet(setVirtuals), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}})},
-			{"no backend of a virtual address: unreachable", match(
-				protocol(unix.IPPROTO_UDP),
-				newConnection(),
-				[]expr.Any{
-					f.loadDestination(reg),
-					inSet(setVirtuals),
-					&expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: f.portUnreachable},
-				},
-			)},
-		})},
+		{chain("refuse", nftables.ChainTypeFilter, nftables.ChainHookInput, -10), f.refuseRules(base)},
 		{chain("source", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 90), append([]rule{
 			{
 				"br_netfilter translates these replies",
@@ -221,6 +198,30 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 	optional := append(f.queueChains(queueStatements()[0]), zones)
 	first.comment = fmt.Sprintf("%s (%s)", first.comment, f.fingerprint(slices.Concat(chains, optional)))
 	return chains
+}
+
+// refuseRules returns the rules for packets that were not translated, and so have reached the node itself.
+func (f *family) refuseRules(base plan.Base) []rule {
+	drop := verdict(expr.VerdictDrop)
+	tcp := match(protocol(unix.IPPROTO_TCP), newConnection())
+	udp := match(protocol(unix.IPPROTO_UDP), newConnection())
+	toPort := match(loadPort(), []expr.Any{inSet(setPublished)})
+	toVirtual := []expr.Any{f.loadDestination(reg), inSet(setVirtuals)}
+	reset := []expr.Any{&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}}
+	unreachable := []expr.Any{&expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: f.portUnreachable}}
+	return slices.Concat(
+		f.onlyMembers(base),
+		f.only(ipv4, protectDNS(unix.IPPROTO_UDP), protectDNS(unix.IPPROTO_TCP)),
+		f.holdAddresses(drop),
+		f.refuseBound(),
+		f.only(ipv4, exemptDNS()),
+		f.holdPorts(drop),
+		f.only(ipv4, rule{"no backend: reset", match(tcp, toPort, reset)}),
+		f.only(ipv4, rule{"no backend: unreachable", match(udp, toPort, unreachable)}),
+		f.toProxy(),
+		[]rule{{"no backend of a virtual address: reset", match(tcp, toVirtual, reset)}},
+		[]rule{{"no backend of a virtual address: unreachable", match(udp, toVirtual, unreachable)}},
+	)
 }
 
 func hooked(
@@ -344,8 +345,9 @@ func (f *family) slotRules(k plan.PortKey, n int, bySource bool) []rule {
 	}
 	to := func(mark uint32, nat *expr.NAT, first ...[]expr.Any) rule {
 		nat.Type, nat.Family, nat.RegAddrMin = expr.NATTypeDestNAT, uint32(f.table.Family), reg
-		return rule{comment, match(match(first...),
-			[]expr.Any{value(host32(mark)), markConnection()}, slot, []expr.Any{mapped(portName(k)), nat})}
+		setMark := []expr.Any{value(host32(mark)), markConnection()}
+		toBackend := []expr.Any{mapped(portName(k)), nat}
+		return rule{comment, match(match(first...), setMark, slot, toBackend)}
 	}
 	switch {
 	case k.Virtual.IsValid(): // the port stays

@@ -29,20 +29,17 @@ var stepNames = [...]string{"none", "accept", "to preparing", "prepare", "to sta
 
 func (s Step) String() string { return stepNames[s] }
 
-// Next returns the next step of a task, by its state and its desired state (swarm-semantics.md, 2.3). Once they
-// have begun, preparing, starting and running continue. Accepting a task, and starting a ready one, needs a desired
-// state beyond the present state.
+// Next returns the next step of a task, by its state and its desired state (swarm-semantics.md, 2.3).
 func Next(state, desired swarm.TaskState) Step {
-	s, d := cluster.Rank(state), cluster.Rank(desired)
 	switch {
-	case d >= cluster.Rank(swarm.TaskStateShutdown):
-		if cluster.Terminal(state) {
-			return None
-		}
+	case cluster.Terminal(state):
+		return None
+	case !cluster.Before(desired, swarm.TaskStateShutdown):
 		return Stop
-	case s > d:
+	case cluster.Before(desired, state): // a task never goes back
 		return None
 	}
+	// Once they have begun, preparing, starting and running continue.
 	switch state {
 	case swarm.TaskStatePreparing:
 		return Prepare
@@ -51,8 +48,8 @@ func Next(state, desired swarm.TaskState) Step {
 	case swarm.TaskStateRunning:
 		return Wait
 	}
-	if s == d {
-		return None
+	if !cluster.Before(state, desired) {
+		return None // for example, a task is held at READY until the one that it replaces has stopped
 	}
 	switch state {
 	case swarm.TaskStateNew, swarm.TaskStateAllocated, swarm.TaskStatePending, swarm.TaskStateAssigned:
