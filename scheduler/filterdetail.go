@@ -148,7 +148,8 @@ func allowanceDetail(what, word string) func(*requirements, *node, bool) string 
 		if passed {
 			return "the node allows " + what
 		}
-		return fmt.Sprintf("the node does not allow %s; add %s to its list with 'miniswarm node update --allow'", what, word)
+		return fmt.Sprintf("the node does not allow %s; add %s to its list with 'miniswarm node update --allow'",
+			what, word)
 	}
 }
 
