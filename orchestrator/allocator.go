@@ -10,12 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
 )
 
-// The allocator is the orchestrator's IP address management. It is rebuilt from the stored objects, and
-// reference-counts addresses: each task, node or service that has an address is a holder of it. A pass is one run of
-// the planner.
-
 // allocator knows which subnets, VXLAN ids, addresses and published ports are in use. It gives free ones to networks
-// (networkalloc.go) and to services (ports.go, virtualips.go).
+// (networkalloc.go) and to services (ports.go, virtualips.go). It is rebuilt from the stored objects, and counts the
+// holders of each address: the tasks, nodes and services that have it.
 type allocator struct {
 	networks map[string]*network
 	ingress  string // id of the ingress network, "" if there is none

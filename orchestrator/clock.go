@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 // clock has the time of the present pass, and the times at which later passes are needed.
@@ -19,6 +20,17 @@ type clock struct {
 	stopTimeout time.Duration
 	// futureTimes has the stored times that were in the future when the planner first saw them, and when that was.
 	futureTimes map[int64]time.Time
+}
+
+// setTime gives the planner the time of the pass that begins.
+func (p *Planner) setTime(snap *cluster.Snapshot, now time.Time) {
+	if wallclock.SetBack(p.clock.now, now) {
+		p.Reset(snap) // the timers were set by the old clock
+	}
+	p.clock.now = now
+	if p.firstPass {
+		p.clampOrphanTimers()
+	}
 }
 
 // maxFutureTimes limits how many such times are remembered.

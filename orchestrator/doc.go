@@ -16,29 +16,27 @@
 //
 //   - A slot is one replica of a service, with the tasks that it has had. A task never restarts: a new one replaces it.
 //   - A task is wanted until it is told to stop. It is live from its assignment to a node until it ends.
-//   - A task is outdated if an update must replace it, and held back while its desired state is READY.
+//   - A task is held back while its desired state is READY: its node pulls the image and creates the container, but
+//     starts it only when the task is released.
 //   - A task without a CreatedAt was created in the present pass, and is not stored yet.
+//   - A slot is known if it has any task, and occupied if it has a wanted task or must not be restarted.
+//   - A task, and so its slot, is outdated if an update must replace it. An outdated slot is idle if no task runs.
 //   - A worker of an update is one unit of its parallelism, not a node or a goroutine.
+//   - A handover is a slot whose old and new task are both wanted. A retry is an update of a slot that had failed.
+//   - The accounts are the scheduler's index of resource usage. To book resources, an address or a port reserves them
+//     until the pass ends. They are held once the change is committed.
 //
 // # A pass
 //
-// One call of [Planner.Next] is a pass (pass.go). Its steps write into a draft of the transaction (draft.go), which
-// shows each step the changes of the earlier ones. The draft also has the clock (clock.go) and the nodes (node.go).
+// One call of [Planner.Next] is a pass, and pass.go has its steps in order. They write into tx, a draft of the
+// transaction (draft.go), which shows each step the changes of the earlier ones. So scaling from 4 to 12 replicas is
+// one plan with eight tasks that already have their nodes.
 //
-//  1. The allocator gives networks their subnets and VXLAN ids (allocator.go, networkalloc.go).
-//  2. For each node that has changed, the slots of its tasks and the global services are marked, and the tasks that it
-//     can no longer run are rejected (nodechanges.go, evict.go).
-//  3. Each marked service is reconciled, the oldest first. The allocator gives it its ports (ports.go) and virtual IPs
-//     (virtualips.go). In its marked slots, the slotReconciler restarts tasks that ended, releases held-back tasks,
-//     stops replaced tasks and removes old history (slots.go, restart.go, handover.go, history.go). Then replicas are
-//     added or removed (scale.go), the update advances (update.go), and the mover goes on with a rebalance (move.go).
-//     Jobs start further slots (job.go), global services have one slot a node (global.go).
-//  4. The placer gives tasks a node from package scheduler, and addresses on their networks (schedule.go). Some tasks
-//     depend on the task before them (schedulereplacement.go, volumes.go). One-off tasks come last (oneoff.go).
-//  5. The attacher attaches nodes to the networks that their tasks need, and detaches them (nodenetworks.go).
+// A pass checks only the slots, services and nodes that Observe or a timer has marked as dirty. The cost of scaling up
+// depends on the number of added tasks; that of scaling down and of updates on the size of the service.
 //
-// So scaling from 4 to 12 replicas is one plan with eight tasks that already have their nodes. A step with state of its
-// own is a type. The others are functions of the draft and a service or a slot.
+// Functions whose names begin with "extras" add what Swarm lacks, such as following volumes (extras.go). You can skip
+// them. docs/reference/differences.md lists where the result differs from Swarm's.
 //
 // # The store has all state
 //
@@ -57,49 +55,6 @@
 // Only three things are kept in memory, and losing them does little harm: which address of a network was allocated last
 // (a new leader continues after the address of the newest task), when a task of an update began to run (a new leader
 // counts from its creation and misses some failures within Monitor), and the indexes of package scheduler.
-//
-// # The cost of a pass
-//
-// Observe marks the slot, node or service that an event may affect, and the next pass checks only these. Nearly all
-// events are of two kinds that mark nothing: a task was created with its node, or a task came closer to RUNNING. The
-// cost of scaling up depends on the number of added tasks; that of scaling down and of updates on the size of the
-// service.
-//
-// # Differences from Docker Swarm
-//
-//   - If a node is down, its tasks are replaced without the delay of the restart policy. If it returns before a
-//     replacement is ready, that is canceled (resume.go). Some tasks wait for the node instead (nodewait.go).
-//   - A task that waits for addresses or ports says so in its Err.
-//   - Tasks of a removed service are told to stop, and their records are removed when they have stopped. Swarm removes
-//     some records while the tasks run.
-//   - A start-first update never stops the old task before the new one runs.
-//   - A task gets its addresses only when it has a node.
-//   - If a node comes back, the new task of a global service waits until the old one on that node has stopped.
-//   - New constraints of a service move its tasks by a rolling update only. In Swarm, any change of a node or of the
-//     leader evicts at once the tasks that the update has not reached.
-//   - An update that should be rolled back, but has no previous spec, is paused. A rollback that fails is paused and
-//     stays paused.
-//   - An update does not stop old tasks while new ones have no node, image, ports or addresses.
-//   - An update tries the slots that have failed first, and stops no other replica until these have run for Monitor.
-//     So must the first new replica of a service that has no health check, port or domain.
-//   - With stop-first, a task waits without a time limit for a task of another spec version to stop (stopwait.go).
-//   - The members of a replicated store are updated one at a time, and first placed apart (members.go).
-//   - While an update is paused, no further slot gets its spec (pausedupdate.go).
-//   - A task that completes is no failure of an update if its restart policy leaves it at that.
-//   - Only a task's own end uses up a restart attempt: a drain, a lost node or an eviction does not.
-//   - A replica or job with a local volume runs on the node that has the volume (package volumeplace).
-//   - The services of a placement group run on one node (placementgroups.go).
-//   - Changes of nodes do not update global services faster than their update settings allow.
-//   - Jobs react to nodes: the work of a node that is down or drained is done on another one, and a new node gets its
-//     task of a global job. The task of a global job on a node that is down stays as it is, because no other node can
-//     do its work; its result counts when the node is back.
-//   - The restart limit of a job counts for each slot. Only failures count, not lost nodes. Swarm starts such slots
-//     again whenever something else about the job changes.
-//   - The UpdateStatus of a job says when the job has failed, as it does for a paused update.
-//   - Tasks of a new run of a job wait until as many tasks of the earlier run have stopped, for at most a minute.
-//   - The slots of a job keep as much history as those of a service.
-//   - Where the order is random in Swarm (which slot is updated next, which task is evicted from a node that has fewer
-//     resources), it is fixed here: the lowest slot, the youngest task.
 //
 // The package does no I/O, reads no clock, starts no goroutine and draws no random numbers. Its results do not depend
 // on the order of maps.

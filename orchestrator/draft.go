@@ -11,9 +11,6 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// A pass is one run of the planner. A task is wanted until it is told to stop, live from its assignment until it ends,
-// and held back while its desired state is READY. The accounts are the scheduler's index of resource usage by node.
-
 // draft is the transaction that a pass prepares. It collects the changes and their reasons, and shows the cluster as
 // these changes will make it. The steps of the pass call the draft; the draft calls no step.
 //
@@ -27,6 +24,9 @@ type draft struct {
 	volumes  *volumeplace.Index
 	members  memberIndex
 	services map[string]*service
+
+	historyLimit int
+	slotTasks    []*cluster.Task // a buffer of reconcileSlot
 
 	ids     cluster.IDs
 	idBatch []string // ids for new tasks, see nextID
@@ -44,6 +44,8 @@ type draft struct {
 	groupNodes map[volumeplace.GroupID]string
 	// separated says, by task id, why tasks must follow their placement groups to other nodes.
 	separated map[string]string
+	// movesCanceled is the last service whose moves the pass has canceled.
+	movesCanceled *service
 
 	// changes counts the changes, so that a step can tell whether another step made any.
 	changes   int
@@ -78,6 +80,7 @@ func newDraft(p *Planner, snap *cluster.Snapshot, ids cluster.IDs) *draft {
 		volumes:       p.volumes,
 		members:       p.members,
 		services:      p.services,
+		historyLimit:  p.historyLimit,
 		ids:           ids,
 		serviceCopies: make(map[*service]*cluster.Service),
 		patches:       make(map[string]*patch),

@@ -12,8 +12,7 @@ import (
 )
 
 // A node can be up while its Docker Engine is down. Its containers may still run, but no new one can start there. This
-// file reschedules the tasks that were waiting to start on such a node. A slot is one replica with its tasks. A task is
-// wanted until it is told to stop, and live from its assignment until it ends.
+// file reschedules the tasks that were waiting to start on such a node.
 
 // engineGrace is how long tasks that have not started wait for their node's engine. In that time the node reports
 // which of its starting tasks have a process.

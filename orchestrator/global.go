@@ -9,26 +9,25 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// A global service runs one task on each eligible node, so each node is one of its slots. This file starts and stops
-// these tasks as nodes change. A task is wanted until it is told to stop, and a node is lost if it is down or removed.
-// tx is the draft of the transaction that collects the changes.
+// A global service runs one task on each eligible node. This file starts and stops these tasks as nodes change. Unlike
+// in Swarm, such changes do not update the service faster than its update settings allow.
 
 // reconcileAllNodes reconciles every slot of a global service or job: one for each node, and one for each removed node
 // that still has tasks.
-func (r *slotReconciler) reconcileAllNodes(s *service) {
+func reconcileAllNodes(tx *draft, s *service) {
 	byNode := make(map[int][]*cluster.Task)
-	for t := range r.tx.snap.TasksOfService(s.id) {
-		num := r.tx.node(t.NodeID).num
+	for t := range tx.snap.TasksOfService(s.id) {
+		num := tx.node(t.NodeID).num
 		byNode[num] = append(byNode[num], t)
 	}
-	nums := make([]int, 0, len(r.tx.nodes))
-	for _, n := range r.tx.nodes {
+	nums := make([]int, 0, len(tx.nodes))
+	for _, n := range tx.nodes {
 		nums = append(nums, n.num)
 	}
-	r.tx.sortSlots(s, nums)
+	tx.sortSlots(s, nums)
 	for _, num := range nums {
-		if tasks := byNode[num]; len(tasks) > 0 || r.tx.byNumber[num].obj != nil {
-			r.reconcileSlot(s, num, tasks)
+		if tasks := byNode[num]; len(tasks) > 0 || tx.byNumber[num].obj != nil {
+			reconcileSlot(tx, s, num, tasks)
 		}
 	}
 }
@@ -98,7 +97,7 @@ func reconcileNodeSlot(tx *draft, sl *slot) {
 	}
 	for _, old := range slices.Concat(sl.tasks, sl.earlierRuns) {
 		if tx.mayBeRunning(old) { // the node was down and has not stopped its old task yet
-			t.Replaces, t.DesiredState = old.ID, swarm.TaskStateReady
+			holdBack(t, old)
 			wakeForRelease(tx, sl, t)
 		}
 	}

@@ -11,10 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
 )
 
-// This file implements the update order, start-first or stop-first: when an old task stops for its replacement. A slot
-// is one replica with its tasks. A task is wanted until it is told to stop, outdated if an update must replace it, and
-// held back while its desired state is READY. A worker is one unit of the update's parallelism. A retry is a new
-// attempt in a slot that had failed (retry.go).
+// This file implements the update order, start-first or stop-first: when an old task stops for its replacement.
 
 // handover names the two wanted tasks of a slot while one replaces the other. With start-first, the old task stops when
 // the next one runs. With stop-first, it stops when the next one is READY: that task has a node, its image and a
@@ -26,6 +23,9 @@ const drainTimeout = 5 * time.Minute
 
 // startsFirst reports whether the service starts a new task before it stops the old one.
 func (s *service) startsFirst() bool { return updateConfig(s).Order == swarm.UpdateOrderStartFirst }
+
+// holdBack makes a new task wait until old has stopped.
+func holdBack(t, old *cluster.Task) { t.Replaces, t.DesiredState = old.ID, swarm.TaskStateReady }
 
 // waitsFor reports whether next is held back until old has stopped.
 func waitsFor(next, old *cluster.Task) bool {

@@ -10,9 +10,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
-// A slot, one replica of a service, keeps its finished tasks as history for 'service ps'. This file prunes them. The
-// history is also the planner's state, so a task stays while an update, a restart limit, an inherited IP address or the
-// location of anonymous volumes depends on its record.
+// This file prunes the finished tasks that a slot keeps for 'service ps'. They are also the planner's state, so a task
+// stays while an update, a restart limit, an inherited IP address or the location of anonymous volumes depends on it.
 
 // trimHistory removes the oldest finished tasks of a slot beyond the task history limit (swarm-semantics.md, 2.5). The
 // newest task always stays, because it explains the state of the slot.
@@ -94,6 +93,45 @@ func (sl *slot) countedHistory(list []*cluster.Task) []*cluster.Task {
 		failures = failures[:max(0, len(failures)-n)]
 	}
 	return slices.Concat(lost, others, failures)
+}
+
+// discardSlot ends all tasks of a slot, including those that this pass has created. replicas is the number before
+// scaling. It returns the ids of the stored tasks that were wanted.
+func discardSlot(tx *draft, s *service, num int, tasks []*cluster.Task, replicas int) (ended []string) {
+	if replicas > 1 {
+		leaveReplicaVolumes(tx, tasks)
+	}
+	record := s.dataRecord(tx.snap, tasks)
+	for _, t := range tasks {
+		if tx.discardExcept(tx.planned(t), record) {
+			ended = append(ended, t.ID)
+		}
+	}
+	tx.dropCreated(s, num)
+	s.forgetSlot(num)
+	s.dirty[num] = struct{}{}
+	tx.timers.set(timerKey{s.id, num}, noTime)
+	return ended
+}
+
+// dropEmptySlots removes the history of slots that have no wanted task and were not filled again.
+func dropEmptySlots(tx *draft, s *service, refilled map[int]bool) {
+	if s.known.Len() == s.occupied.Len() {
+		return
+	}
+	var tasks []*cluster.Task
+	for num := range s.known.All() {
+		if s.occupied.Has(num) || refilled[num] {
+			continue
+		}
+		tasks = tx.tasksOf(s, num, tasks[:0])
+		record := s.dataRecord(tx.snap, tasks)
+		for _, t := range tasks {
+			tx.discardExcept(tx.planned(t), record)
+		}
+		s.forgetSlot(num)
+		s.dirty[num] = struct{}{}
+	}
 }
 
 // statusTime returns when the task's latest status was stored, by the leader's clock if that is known.

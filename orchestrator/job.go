@@ -12,8 +12,9 @@ import (
 
 // Batch jobs are services whose tasks run until they complete (swarm-semantics.md, 4.5 and 4.6). Every change of the
 // spec starts another run, a JobIteration: tasks of earlier runs are removed, and each slot must complete once more.
-// The slots of jobs are reconciled like those of other services. This file has the differences only: when a slot has
-// completed, what is restarted, and how many slots of a replicated job run at the same time.
+// The slots of jobs are reconciled, and keep history, like those of other services. This file has the differences only:
+// when a slot has completed, what is restarted, and how many slots of a replicated job run at the same time. Unlike in
+// Swarm, jobs react to lost and new nodes, and no other change starts a slot again that is out of restarts.
 
 // iteration returns the number of the job's current run, 0 for a service that is not a job.
 func iteration(s *cluster.Service) uint64 {

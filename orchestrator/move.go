@@ -8,13 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// mover carries out the moves of a rebalance, which marks running tasks with cluster.LabelMoveTo (rebalance.go). Moves
-// are start-first, with the parallelism and the delay of the service's updates.
-type mover struct {
-	tx *draft
-	// movesCanceled is the last service whose moves the pass has canceled.
-	movesCanceled *service
-}
+// This file carries out the moves of a rebalance, which marks running tasks with cluster.LabelMoveTo (rebalance.go).
+// Moves are start-first, with the parallelism and the delay of the service's updates.
 
 // moved reports whether a rebalance created the task.
 func moved(t *cluster.Task) bool { return t.Labels[cluster.LabelMovedTo] != "" }
@@ -33,34 +28,34 @@ func relabeled(labels map[string]string, remove, set, value string) map[string]s
 
 // cancelFailedMoves cancels the service's remaining moves if the slot has a moved task that has ended or has no node.
 // A rebalance is never worth a second failure.
-func (m *mover) cancelFailedMoves(s *service, stored []*cluster.Task) {
+func cancelFailedMoves(tx *draft, s *service, stored []*cluster.Task) {
 	for _, t := range stored {
-		if t = m.tx.planned(t); t == nil || !moved(t) || !t.Wanted() {
+		if t = tx.planned(t); t == nil || !moved(t) || !t.Wanted() {
 			continue
 		}
-		if why := m.tx.stopReason(t); why != "" || unassigned(t) {
+		if why := tx.stopReason(t); why != "" || unassigned(t) {
 			failure := s.obj.Spec.Name + "." + t.SlotName() + " does not run on its new node"
-			if old := m.tx.task(t.Replaces); old != nil && old.Running() && m.tx.stopReason(old) == "" {
-				failure += " (its old task still runs on " + hostname(m.tx.node(old.NodeID)) + ")"
+			if old := tx.task(t.Replaces); old != nil && old.Running() && tx.stopReason(old) == "" {
+				failure += " (its old task still runs on " + hostname(tx.node(old.NodeID)) + ")"
 			}
-			m.cancelMoves(s, failure+": "+cmp.Or(why, t.Status.Err))
+			cancelMoves(tx, s, failure+": "+cmp.Or(why, t.Status.Err))
 		}
 	}
 }
 
 // cancelMoves replaces the marks of the service's tasks by the reason.
-func (m *mover) cancelMoves(s *service, why string) {
-	if m.movesCanceled == s {
+func cancelMoves(tx *draft, s *service, why string) {
+	if tx.movesCanceled == s {
 		return
 	}
-	m.movesCanceled = s
-	for t := range m.tx.snap.TasksOfService(s.id) {
-		if t = m.tx.planned(t); t == nil || !toBeMoved(t) {
+	tx.movesCanceled = s
+	for t := range tx.snap.TasksOfService(s.id) {
+		if t = tx.planned(t); t == nil || !toBeMoved(t) {
 			continue
 		}
-		p := m.tx.patchOf(t)
+		p := tx.patchOf(t)
 		p.task.Labels, p.whole = relabeled(t.Labels, cluster.LabelMoveTo, cluster.LabelMoveError, why), true
-		m.tx.recordFor(Moving, s, t.ID, "all remaining moves of the service were canceled because "+why+
+		tx.recordFor(Moving, s, t.ID, "all remaining moves of the service were canceled because "+why+
 			"; to try again, run 'miniswarm rebalance'")
 		s.toMove.Put(t.Slot, false)
 		s.dirty[t.Slot] = struct{}{}
@@ -80,31 +75,31 @@ func (sl *slot) recordMove() {
 }
 
 // advanceMoves starts the next moves of a service.
-func (m *mover) advanceMoves(s *service) {
+func advanceMoves(tx *draft, s *service) {
 	if s.toMove.Len() == 0 {
 		return
 	}
-	if !m.mayMove(s) {
-		m.cancelMoves(s, "the service was updated")
+	if !mayMove(tx, s) {
+		cancelMoves(tx, s, "the service was updated")
 		return
 	}
 	config := updateConfig(s)
 	workers := cmp.Or(int(min(config.Parallelism, math.MaxInt32)), math.MaxInt32) - s.replacing.Len()
 	wake := noTime
 	for _, since := range s.movedAt {
-		if end := m.tx.clampTime(since).Add(config.Delay); m.tx.now.Before(end) {
+		if end := tx.clampTime(since).Add(config.Delay); tx.now.Before(end) {
 			workers--
 			wake = earlier(wake, end)
 		}
 	}
-	m.tx.timers.set(timerKey{s.id, wholeService}, wake)
+	tx.timers.set(timerKey{s.id, wholeService}, wake)
 	for num := s.toMove.Next(0); num >= 0 && workers > 0; num = s.toMove.Next(num + 1) {
 		if _, begun := s.handovers[num]; begun {
 			continue
 		}
-		for old := range m.tx.snap.TasksOfSlot(s.id, num) {
-			if old = m.tx.planned(old); old != nil && toBeMoved(old) {
-				m.startMove(s, old)
+		for old := range tx.snap.TasksOfSlot(s.id, num) {
+			if old = tx.planned(old); old != nil && toBeMoved(old) {
+				startMove(tx, s, old)
 				workers--
 			}
 		}
@@ -112,8 +107,8 @@ func (m *mover) advanceMoves(s *service) {
 }
 
 // mayMove reports whether a rebalance may go on moving the service's tasks.
-func (m *mover) mayMove(s *service) bool {
-	changedInThisPass := m.tx.serviceCopies[s] != nil
+func mayMove(tx *draft, s *service) bool {
+	changedInThisPass := tx.serviceCopies[s] != nil
 	if changedInThisPass || s.updating() || paused(s.obj) {
 		return false // a move would give a slot the new spec, which is for the update to decide
 	}
@@ -121,11 +116,11 @@ func (m *mover) mayMove(s *service) bool {
 	return s.volume == "" && !s.inGroup()
 }
 
-func (m *mover) startMove(s *service, old *cluster.Task) {
-	t := m.tx.newTask(s, old.Slot)
+func startMove(tx *draft, s *service, old *cluster.Task) {
+	t := tx.newTask(s, old.Slot)
 	t.Replaces = old.ID
 	t.Labels = map[string]string{cluster.LabelMovedTo: old.Labels[cluster.LabelMoveTo]}
-	m.tx.recordFor(Moving, s, t.ID, "replaces a task on "+hostname(m.tx.nodes[old.NodeID])+" to even out the cluster")
+	tx.recordFor(Moving, s, t.ID, "replaces a task on "+hostname(tx.nodes[old.NodeID])+" to even out the cluster")
 	s.handovers[old.Slot] = handover{old.ID, t.ID}
 	s.dirty[old.Slot] = struct{}{}
 }

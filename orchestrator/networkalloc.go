@@ -17,9 +17,8 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
 )
 
-// This file gives each new overlay network its subnets, its VXLAN id (VNI), and its encryption and MTU options. A pass,
-// one run of the planner, writes them into tx, a draft transaction that may never be committed. So tx.undo takes the
-// reservations back, and setNetwork makes them permanent when the commit is observed.
+// This file gives each new overlay network its subnets, its VXLAN id (VNI), and its encryption and MTU options. The
+// draft may never be committed, so tx.undo takes the reservations back, and setNetwork makes them permanent.
 
 const (
 	overlayDriver = "overlay"

@@ -9,8 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// This file creates tasks in the draft, the transaction that one pass of the planner prepares. A new task is queued in
-// its service's taskGroup, and is scheduled later in the same pass (schedule.go). A slot is one replica of a service.
+// This file creates tasks. A new task is queued in its service's taskGroup, and scheduled later in the same pass.
 
 // newTask creates a task of the service's present spec for a slot. The placer assigns it to a node. All tasks of
 // one spec version share the spec, the annotations, the endpoint and the credentials.
@@ -47,6 +46,13 @@ func (tx *draft) newTask(s *service, num int) *cluster.Task {
 	g := tx.groupOf(s)
 	g.tasks = append(g.tasks, t)
 	return t
+}
+
+// expectTasks makes room for n new tasks of a service.
+func (tx *draft) expectTasks(s *service, n int) {
+	tx.created = slices.Grow(tx.created, n)
+	g := tx.groupOf(s)
+	g.tasks = slices.Grow(g.tasks, n)
 }
 
 // substitute creates a task that is equal to old, which has not started, but has no node and no addresses yet.

@@ -12,9 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
 )
 
-// This file makes the planner react to changes of nodes. Observing a change only marks the node. The next pass, one run
-// of the planner, then marks the affected slots (replicas) as dirty, so that they are reconciled, and evicts tasks.
-// accounts is the scheduler's index of nodes and resources. To hold an attachment is to mark its IP address as used.
+// Observing the change of a node only marks the node. The next pass marks the affected slots, and evicts tasks.
 
 // nodeEvent says what has changed about a node since the last pass.
 type nodeEvent uint8

@@ -12,8 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// An attachment is a node's own IP address on an overlay network. This file allocates and frees them during a pass, one
-// run of the planner. An address in tx.booked is reserved only until the pass ends, because its transaction may fail.
+// An attachment is a node's own IP address on an overlay network. This file allocates and frees them.
 
 // attacher attaches nodes to the networks that their tasks need, and detaches them from others.
 type attacher struct {

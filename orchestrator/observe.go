@@ -7,10 +7,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// The planner is incremental. This file feeds each committed change into its indexes, and marks as dirty the slots
-// (replicas), services and nodes that its next pass must reconcile. accounts is the scheduler's index of resource
-// usage. To hold an address is to count a reference to it. A task is wanted until it is told to stop, and live from its
-// assignment until it ends.
+// This file feeds each committed change into the planner's indexes, and marks what the next pass must reconcile.
 
 // Observe updates the planner after one committed change. Every change must be observed once and in order.
 func (p *Planner) Observe(ev cluster.Event) {

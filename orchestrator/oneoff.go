@@ -11,8 +11,7 @@ import (
 )
 
 // A one-off task runs a single command with a service's spec ('miniswarm service run'). It is detached if no CLI
-// command waits for its result. A task is wanted until it is told to stop, and barred from its node if its volume or
-// placement group is moving away (volumes.go).
+// command waits for its result.
 
 // reconcileOneOff places or stops the task of a one-off command. Such a task is not a replica, and nothing replaces it.
 func reconcileOneOff(tx *draft, pc *placer, t *cluster.Task) {

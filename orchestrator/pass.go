@@ -6,20 +6,13 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/wallclock"
-	"github.com/miniswarm/miniswarm/scheduler"
 )
-
-// This file is the planner's main loop body. Observed changes and expired timers mark services and slots (replicas) as
-// dirty, and a pass reconciles only these. Its steps write into tx, the draft of one transaction.
 
 // pass is one call of [Planner.Next]. It finds out from the planner's marks what has to be checked, and calls the steps
 // for that. A step is a function or a type that gets the draft and whatever else it uses, but never the pass.
 type pass struct {
 	*Planner
 	tx       *draft
-	slots    slotReconciler
-	mover    mover
 	placer   placer
 	attacher attacher
 }
@@ -28,31 +21,27 @@ type pass struct {
 // the ids of new tasks. The planner expects to observe the committed changes of a plan before the next call. If a plan
 // is not committed, or only a part of it, the next plan has the missing changes again, so a plan may be dropped.
 func (p *Planner) Next(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) Plan {
-	if wallclock.SetBack(p.clock.now, now) {
-		p.Reset(snap) // the timers were set by the old clock
-	}
-	p.clock.now = now
-	if p.firstPass {
-		p.clampOrphanTimers()
-	}
+	p.setTime(snap, now)
 	tx := newDraft(p, snap, ids)
-	x := &pass{Planner: p, tx: tx, mover: mover{tx: tx}}
-	x.slots = slotReconciler{tx: tx, mover: &x.mover, historyLimit: p.historyLimit}
+	x := &pass{Planner: p, tx: tx}
 	x.attacher = attacher{tx: tx, allocator: p.allocator, attachments: make(map[*node]map[string]string)}
 	x.placer = placer{tx: tx, allocator: p.allocator, attacher: &x.attacher}
 
 	x.markDue()
-	p.allocator.allocateNetworks(tx)
-	x.processNodeChanges()
-	x.gatherGroups()
+	p.allocator.allocateNetworks(tx) // gives new networks their subnets and VXLAN ids (networkalloc.go)
+	x.processNodeChanges()           // marks the slots on changed nodes, and evicts tasks (nodechanges.go)
+	x.extrasBeforeServices()
 	for _, s := range x.takeDirty() {
+		before := tx.changes
 		x.reconcileService(s)
+		if tx.changes != before {
+			// The changes are not committed yet. If they never are, the next pass must make them again.
+			x.dirty[s] = struct{}{}
+		}
 	}
-	x.place()
-	for _, id := range slices.Sorted(maps.Keys(p.oneOffs)) {
-		reconcileOneOff(tx, &x.placer, tx.task(id))
-	}
-	x.attacher.writeAttachments(p.changedNodes)
+	x.place() // gives tasks a node from package scheduler, and only then their addresses (schedule.go)
+	x.extrasAfterPlacing()
+	x.attacher.writeAttachments(p.changedNodes) // attaches nodes to the networks of their tasks (nodenetworks.go)
 	return x.finish()
 }
 
@@ -72,15 +61,15 @@ func (x *pass) markDue() {
 		if !ok {
 			break
 		}
-		if key.service == "" {
+		s := x.services[key.service]
+		switch {
+		case key.service == "": // the timer of a node, which has been down for so long that its tasks are given up
 			lost = append(lost, x.byNumber[key.slot])
-			continue
-		}
-		if s := x.services[key.service]; s != nil {
-			if key.slot != wholeService {
-				s.dirty[key.slot] = struct{}{}
-			}
+		case s == nil: // the service is gone
+		case key.slot == wholeService:
 			x.dirty[s] = struct{}{}
+		default:
+			x.markSlot(s, key.slot)
 		}
 	}
 	x.orphanTasksOf(lost)
@@ -88,7 +77,7 @@ func (x *pass) markDue() {
 
 // takeDirty returns the marked services, the oldest first, and clears the marks.
 func (x *pass) takeDirty() []*service {
-	if x.allocator.retryAllocation {
+	if x.allocator.retryAllocation { // ports or addresses may have become free
 		for s := range x.allocator.unallocatedServices {
 			x.requestAllocation(s)
 		}
@@ -100,50 +89,49 @@ func (x *pass) takeDirty() []*service {
 
 // reconcileService makes the changes that bring one service closer to its spec.
 func (x *pass) reconcileService(s *service) {
-	before := x.tx.changes
-	if s.obj == nil {
+	if s.obj == nil { // the service was removed
 		x.removeServiceTasks(s)
-	} else {
-		if s.allocationDue {
-			x.allocator.allocateService(x.tx, s)
-		}
-		s.matchUpdate()
-		x.slots.reconcileSlots(s)
-		switch s.mode {
-		case replicated:
-			scale(x.tx, s)
-		case replicatedJob:
-			scaleJob(x.tx, s)
-		}
-		switch {
-		case s.mode.job():
-			reportJobEnd(x.tx, s)
-		case yieldsToMembers(x.tx, s, &x.placer):
-			x.dirty[s] = struct{}{} // changes of the other members do not mark this service
-		default:
-			advanceUpdate(x.tx, s, &x.placer)
-			x.mover.advanceMoves(s)
-		}
+		return
 	}
-	if x.tx.changes != before {
-		// The changes are not committed yet. If they never are, the next pass must make them again.
-		x.dirty[s] = struct{}{}
+	if s.allocationDue {
+		x.allocator.allocateService(x.tx, s) // its ports and virtual IPs (ports.go, virtualips.go)
+	}
+	s.matchUpdate() // forgets the progress of an earlier update
+	// In each marked slot, restart the task that has ended, stop the replaced one, release the held-back one and prune
+	// the history (slots.go). This also tells the steps below which slots are occupied, outdated and so on.
+	reconcileSlots(x.tx, s)
+	switch s.mode { // a global service needs no scaling, because each node is a slot
+	case replicated:
+		scale(x.tx, s)
+	case replicatedJob:
+		scaleJob(x.tx, s)
+	}
+	if s.mode.job() { // a job is not updated, but runs again (job.go)
+		reportJobEnd(x.tx, s)
+		return
+	}
+	mayAdvance := x.extrasBeforeUpdate(s)
+	if mayAdvance {
+		advanceUpdate(x.tx, s, &x.placer)
+		x.extrasAfterUpdate(s)
 	}
 }
 
-// removeServiceTasks ends the tasks of a service that was removed (swarm-semantics.md, 4.2).
+// removeServiceTasks ends the tasks of a service that was removed (swarm-semantics.md, 4.2). A record stays until its
+// task has stopped, whereas Swarm removes some while the tasks run.
 func (x *pass) removeServiceTasks(s *service) {
 	clear(s.dirty)
 	s.all = false
 	x.tx.timers.drop(s.id)
-	if s.tasks == 0 {
+	if s.tasks == 0 { // the last record is gone, so the planner can forget the service
 		delete(x.services, s.id)
 		delete(x.pendingServices, s)
 		return
 	}
 	d := Decision{Kind: ScaleDown, ServiceID: s.id, Reason: "the service was removed"}
 	for t := range x.tx.snap.TasksOfService(s.id) {
-		if x.tx.discard(x.tx.planned(t)) {
+		wasWanted := x.tx.discard(x.tx.planned(t))
+		if wasWanted {
 			d.Tasks = append(d.Tasks, t.ID)
 		}
 	}
@@ -176,9 +164,4 @@ func (x *pass) finish() Plan {
 	x.firstPass = false
 	plan.Wake = x.tx.timers.first()
 	return plan
-}
-
-// Explain returns the scheduler's full decision for a task: every node, every filter with its numbers, the ranking.
-func (p *Planner) Explain(t *cluster.Task, now time.Time) scheduler.Decision {
-	return p.accounts.Explain(t, now)
 }

@@ -11,7 +11,6 @@ import (
 
 // The new spec of a paused update has failed, so a slot that still has the old spec keeps it when it needs a new task.
 // The same applies while the first new replica of a service with ports or domains is starting, which may take minutes.
-// A slot is one replica with its tasks, and a task is wanted until it is told to stop.
 
 // keepsSpecOf reports whether the replacement of old gets old's spec instead of the service's current spec. In a paused
 // rollback, old's spec is the one that failed, so it is not kept after a crash. Both specs must have the same local

@@ -105,6 +105,11 @@ func (p *Planner) Reset(snap *cluster.Snapshot) {
 	p.retryScheduling, p.allocator.changedNetworks, p.allocator.retryAllocation = true, true, true
 }
 
+// Explain returns the scheduler's full decision for a task: every node, every filter with its numbers, the ranking.
+func (p *Planner) Explain(t *cluster.Task, now time.Time) scheduler.Decision {
+	return p.accounts.Explain(t, now)
+}
+
 // SetScores lets f rank the nodes until the next Reset, see [scheduler.ScoreFunc]. The next pass tries the tasks that
 // wait again, because any change may have changed a score.
 func (p *Planner) SetScores(name scheduler.Strategy, f scheduler.ScoreFunc) {

@@ -12,8 +12,7 @@ import (
 )
 
 // This file allocates a service's endpoint: its published ports on the routing mesh, and its virtual IPs. A dynamic
-// port is one whose number the user left open. To book a port reserves it for one pass of the planner only;
-// holdEndpoint records it permanently once the change is committed.
+// port is one whose number the user left open.
 
 // usesMesh reports whether any of the ports is on the routing mesh. Tasks then need an address on the ingress network.
 func usesMesh(ports []swarm.PortConfig) bool { return slices.ContainsFunc(ports, alloc.OnMesh) }

@@ -15,9 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// This file implements restart policies. A task never restarts: a new one replaces it in its slot, which is one replica
-// with its task history. The replacement is held back, with the desired state READY, until the restart delay has passed
-// and its predecessor has stopped; then it is released. A task is wanted until it is told to stop.
+// This file implements restart policies. A replacement is held back until the restart delay has passed and its
+// predecessor has stopped.
 
 const defaultRestartDelay = 5 * time.Second
 

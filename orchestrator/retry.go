@@ -14,11 +14,7 @@ import (
 // An update begins with the slots that have failed, and stops no running task of another slot until these have run for
 // the monitor period. So a deployment that is repeated, or followed by another broken one, fails again in the slots
 // that are down anyway. If no check shows whether a service works, the first slot of any update is tried in the same
-// way.
-//
-// A slot is one replica with its tasks, and a retry is an update's attempt in a slot that had failed. A worker is one
-// unit of the update's parallelism. An exit is excused if a dependency was still starting; the restarted task is then
-// evaluated instead, and is "on trial" (updatefailure.go).
+// way. updatefailure.go says which exits are excused, and which task is then on trial.
 
 // retry is the state of a slot that an update tries again: it has failed, and has yet to show that it works.
 type retry struct {

@@ -13,9 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// This file is the scheduling step of a pass, one run of the planner. The scheduler's accounts choose nodes and book
-// (provisionally reserve) their resources, and the result is written into tx, the draft transaction. A task without a
-// CreatedAt was created in this pass, so it is edited in place; a stored task gets a patch.
+// This file is the scheduling step of a pass. It edits a new task in place, and gives a stored task a patch.
 
 // Status messages of tasks. Their texts are Swarm's.
 const (

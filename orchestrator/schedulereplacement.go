@@ -11,9 +11,7 @@ import (
 )
 
 // This file schedules the tasks that must be placed one at a time, because their node depends on the task that they
-// replace, on volumes or on related services. A volumeplace.Destination says which node the volumes require, prefer or
-// exclude. accounts is the scheduler's index of resource usage, and to book a node is to reserve resources there until
-// the planner's pass ends.
+// replace, on volumes (a volumeplace.Destination) or on related services.
 
 // predecessor returns the task that still runs in the slot of t and will stop for it, nil if there is none.
 func predecessor(tx *draft, s *service, t *cluster.Task) *cluster.Task {

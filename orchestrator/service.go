@@ -14,9 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
 
-// A pass is one run of the planner, and a slot is one replica with its task history. A task is wanted until it is told
-// to stop, and held back while its desired state is READY. A worker is one unit of an update's parallelism.
-
 // service is what the planner keeps about one service between passes. It can be computed from the service's tasks and
 // is updated slot by slot when their changes are observed.
 type service struct {

@@ -11,10 +11,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// A slot is one replica of a service, with its current and finished tasks. This file reconciles one slot at a time
-// during a pass, one run of the planner, and writes the changes into tx, a draft transaction. A task is wanted until it
-// is told to stop, live from its assignment until it ends, and held back while its desired state is READY.
-
 // slot is one slot of a service during a pass.
 type slot struct {
 	*service
@@ -40,24 +36,16 @@ func stopTask(tx *draft, sl *slot, i int, kind Kind, why string) {
 	tx.recordFor(kind, sl.service, sl.tasks[i].ID, why)
 }
 
-// slotReconciler takes slots through the steps that concern one slot only.
-type slotReconciler struct {
-	tx           *draft
-	mover        *mover
-	historyLimit int
-	slotTasks    []*cluster.Task // a buffer of reconcileSlot
-}
-
 // reconcileSlots reconciles the marked slots of a service, or all of them.
-func (r *slotReconciler) reconcileSlots(s *service) {
+func reconcileSlots(tx *draft, s *service) {
 	if !s.all {
 		nums := slices.AppendSeq(make([]int, 0, len(s.dirty)), maps.Keys(s.dirty))
 		clear(s.dirty)
-		r.tx.sortSlots(s, nums)
+		tx.sortSlots(s, nums)
 		var tasks []*cluster.Task
 		for _, num := range nums {
-			tasks = r.tx.tasksOf(s, num, tasks[:0])
-			r.reconcileSlot(s, num, tasks)
+			tasks = tx.tasksOf(s, num, tasks[:0])
+			reconcileSlot(tx, s, num, tasks)
 		}
 		return
 	}
@@ -65,10 +53,10 @@ func (r *slotReconciler) reconcileSlots(s *service) {
 	clear(s.dirty)
 	s.forgetSlots()
 	if s.mode.perNode() {
-		r.reconcileAllNodes(s)
+		reconcileAllNodes(tx, s)
 		return
 	}
-	eachSlot(r.tx.snap, s, func(num int, tasks []*cluster.Task) { r.reconcileSlot(s, num, tasks) })
+	eachSlot(tx.snap, s, func(num int, tasks []*cluster.Task) { reconcileSlot(tx, s, num, tasks) })
 }
 
 // eachSlot calls f with the stored tasks of every slot of a replicated service or job. f must not keep the slice.
@@ -99,59 +87,70 @@ func (tx *draft) tasksOf(s *service, num int, buf []*cluster.Task) []*cluster.Ta
 	return buf
 }
 
+// plannedSlot returns the stored tasks of a slot as the pass has changed them, newest first, except discarded ones.
+func (tx *draft) plannedSlot(s *service, num int) (tasks []*cluster.Task) {
+	for _, t := range tx.tasksOf(s, num, nil) {
+		if t = tx.planned(t); t != nil && t.DesiredState != swarm.TaskStateRemove {
+			tasks = append(tasks, t)
+		}
+	}
+	newestFirst(tasks)
+	return tasks
+}
+
 // reconcileSlot makes the changes that bring one slot closer to the service's spec. It restarts tasks that ended,
 // releases tasks that were held back, stops tasks that were replaced and removes old history. Then it updates what the
 // service knows about the slot.
-func (r *slotReconciler) reconcileSlot(s *service, num int, stored []*cluster.Task) {
-	before := r.tx.changes
-	sl := slot{service: s, num: num, tasks: r.slotTasks[:0]}
-	r.mover.cancelFailedMoves(s, stored)
-	record := s.dataRecord(r.tx.snap, stored)
+func reconcileSlot(tx *draft, s *service, num int, stored []*cluster.Task) {
+	before := tx.changes
+	sl := slot{service: s, num: num, tasks: tx.slotTasks[:0]}
+	cancelFailedMoves(tx, s, stored)
+	record := s.dataRecord(tx.snap, stored)
 	for _, t := range stored {
-		t := r.tx.planned(t)
+		t := tx.planned(t)
 		switch {
 		case t == nil:
 		case t.DesiredState == swarm.TaskStateRemove:
-			r.tx.discardExcept(t, record)
-			sl.keepEarlierRun(r.tx.planned(t))
+			tx.discardExcept(t, record)
+			sl.keepEarlierRun(tx.planned(t))
 		case !s.inCurrentRun(t):
-			if endEarlierRun(r.tx, s, t, r.historyLimit) {
-				r.tx.recordFor(ScaleDown, s, t.ID, "the job was started again, and the task belongs to an earlier run")
+			if endEarlierRun(tx, s, t, tx.historyLimit) {
+				tx.recordFor(ScaleDown, s, t.ID, "the job was started again, and the task belongs to an earlier run")
 			}
-			sl.keepEarlierRun(r.tx.planned(t))
+			sl.keepEarlierRun(tx.planned(t))
 		case !t.Wanted() && cluster.Before(t.Status.State, swarm.TaskStateAssigned):
-			sl.tasks = append(sl.tasks, r.tx.shutdown(t))
-		case t.Live() && r.tx.node(t.NodeID).obj == nil && !s.mode.perNode():
-			sl.tasks = append(sl.tasks, orphan(r.tx, t))
+			sl.tasks = append(sl.tasks, tx.shutdown(t))
+		case t.Live() && tx.node(t.NodeID).obj == nil && !s.mode.perNode():
+			sl.tasks = append(sl.tasks, orphan(tx, t))
 		default:
 			sl.tasks = append(sl.tasks, t)
 		}
 	}
 	newestFirst(sl.tasks)
 	if s.mode.perNode() {
-		sl.node = r.tx.byNumber[num]
+		sl.node = tx.byNumber[num]
 	}
-	withdrawUnstarted(r.tx, &sl)
-	repeatFailedPull(r.tx, &sl)
+	withdrawUnstarted(tx, &sl)
+	repeatFailedPull(tx, &sl)
 	switch {
-	case vacateNode(r.tx, &sl):
+	case vacateNode(tx, &sl):
 	case s.mode.job():
-		reconcileJobSlot(r.tx, &sl)
+		reconcileJobSlot(tx, &sl)
 	case sl.node != nil:
-		reconcileNodeSlot(r.tx, &sl)
-	case !drainStartFirst(r.tx, &sl):
-		restartSlot(r.tx, &sl)
+		reconcileNodeSlot(tx, &sl)
+	case !drainStartFirst(tx, &sl):
+		restartSlot(tx, &sl)
 	}
-	stopReplaced(r.tx, &sl)
-	release(r.tx, &sl)
-	updateHostData(r.tx, &sl)
-	reconcileReplicaVolumes(r.tx, &sl)
-	endWaitForHolder(r.tx, &sl)
-	endWaitForNode(r.tx, &sl)
-	trimHistory(r.tx, &sl, r.historyLimit)
-	recordSlot(r.tx, &sl)
-	r.slotTasks = sl.tasks
-	if r.tx.changes != before {
+	stopReplaced(tx, &sl)
+	release(tx, &sl)
+	updateHostData(tx, &sl)
+	reconcileReplicaVolumes(tx, &sl)
+	endWaitForHolder(tx, &sl)
+	endWaitForNode(tx, &sl)
+	trimHistory(tx, &sl, tx.historyLimit)
+	recordSlot(tx, &sl)
+	tx.slotTasks = sl.tasks
+	if tx.changes != before {
 		s.dirty[num] = struct{}{}
 	}
 }

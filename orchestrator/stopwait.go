@@ -9,9 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 )
 
-// A replacement waits for the graceful shutdown of the earlier tasks in its slot. This file decides for how long. A
-// slot is one replica with its tasks. The waiting task is held back: its desired state is READY. A task is wanted until
-// it is told to stop.
+// A replacement waits for the graceful shutdown of the earlier tasks in its slot. This file decides for how long.
 
 // allowsOverlap reports whether the user lets two versions of a replica run at once. If updates may, so may the
 // rollback of one.
@@ -42,6 +40,18 @@ func predecessors(tx *draft, sl *slot, t *cluster.Task) (running []*cluster.Task
 		}
 	}
 	return running
+}
+
+// followHistory makes the new task of a slot wait until the slot's stored tasks have stopped.
+func followHistory(tx *draft, s *service, t *cluster.Task, stored []*cluster.Task) {
+	waits := !s.mode.job() || tx.now.Before(earlierRunDeadline(tx, s))
+	for _, old := range stored {
+		if old = tx.planned(old); old != nil && tx.mayBeRunning(old) && waits {
+			holdBack(t, old)
+		}
+	}
+	retryAfterPartialCommit(tx, s, t, stored)
+	s.dirty[t.Slot] = struct{}{} // reconcile the slot when the task is committed
 }
 
 // awaitStop reports whether t keeps waiting for its predecessor old, and wakes the slot when that wait ends. No time

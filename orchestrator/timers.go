@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// The planner reads no clock and never sleeps. It keeps its deadlines, such as the end of a restart delay, in this
-// heap, and tells its caller the earliest. A pass is one run of the planner, and a slot is one replica of a service.
+// The planner never sleeps. It keeps its deadlines in this heap, and tells its caller the earliest.
 
 // wholeService is the slot number of a service's own timer, for the delay and the monitor period of an update.
 const wholeService = -1

@@ -16,8 +16,7 @@ import (
 
 // A local volume exists on one node, so its tasks must run there. Package volumeplace decides where, and this file
 // applies that during scheduling. A task is barred from a node while its volume is being moved (Volume.Held), or after
-// it has moved away (Volume.Follow names the new node). To book a node is to reserve its resources for a task. A slot
-// is one replica with its tasks.
+// it has moved away (Volume.Follow names the new node).
 
 // BindingVolume returns the name of a volume that binds the service's replicas to their nodes, "" if they may move.
 func BindingVolume(s *cluster.Service) string {

@@ -1,0 +1,73 @@
+package orchestrator
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
+	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+)
+
+// pass.go, scale.go and update.go have Swarm's algorithm, and call the functions of this file where miniswarm adds to
+// it. The other steps of a pass apply the rules for data themselves (volumes.go, replicadata.go, placementgroups.go).
+
+// extrasBeforeServices marks the replicas that must follow their placement group.
+func (x *pass) extrasBeforeServices() { x.gatherGroups() }
+
+// extrasLastSlot returns the slot of the last task of scaling up, given the next free one. A single replica that was
+// scaled to 0 has its replica volumes under its old number.
+func extrasLastSlot(tx *draft, s *service, free int) int {
+	if s.mode == replicated && s.occupied.Len() == 0 && s.inStack() {
+		return max(free, volumeplace.SingleSlot(tx.snap, s.obj))
+	}
+	return free
+}
+
+// extrasPrefer reports whether scaling down keeps t before others on its node: it has the data of what was the only
+// replica.
+func extrasPrefer(t *cluster.Task) bool { return replicadata.WasSingle(t) }
+
+// extrasBeforeUpdate follows the scaling of a service, and reports whether its update may advance in this pass.
+func (x *pass) extrasBeforeUpdate(s *service) (mayAdvance bool) {
+	if s.mode == replicated {
+		markSingle(x.tx, s)
+	}
+	if yieldsToMembers(x.tx, s, &x.placer) {
+		x.dirty[s] = struct{}{} // changes of the other members do not mark this service
+		return false
+	}
+	if wallclock.Future(s.updateStarted, x.tx.now) {
+		// New tasks would seem older than the update, which would then ignore their failures.
+		redateUpdate(x.tx, s)
+		advanceMoves(x.tx, s)
+		return false
+	}
+	return true
+}
+
+// extrasDelay extends an update's delay until requests have shown how the new task responds, if its error rate counts.
+func extrasDelay(s *service, delay time.Duration) time.Duration {
+	if s.rollingBack() {
+		return delay
+	}
+	return max(delay, errorrate.Watch(&s.obj.Spec))
+}
+
+// extrasAfterUpdate begins a rollback that has waited for a migration, and goes on with a rebalance.
+func (x *pass) extrasAfterUpdate(s *service) {
+	if paused(s.obj) {
+		rollBackIfDue(x.tx, s)
+	}
+	advanceMoves(x.tx, s)
+}
+
+// extrasAfterPlacing reconciles the one-off tasks. They come last, after the replicas have their nodes.
+func (x *pass) extrasAfterPlacing() {
+	for _, id := range slices.Sorted(maps.Keys(x.oneOffs)) {
+		reconcileOneOff(x.tx, &x.placer, x.tx.task(id))
+	}
+}
