@@ -88,8 +88,10 @@ func (tx *draft) tasksOf(s *service, num int, buf []*cluster.Task) []*cluster.Ta
 }
 
 // plannedSlot returns the stored tasks of a slot as the pass has changed them, newest first, except discarded ones.
-func (tx *draft) plannedSlot(s *service, num int) (tasks []*cluster.Task) {
-	for _, t := range tx.tasksOf(s, num, nil) {
+func (tx *draft) plannedSlot(s *service, num int) []*cluster.Task {
+	stored := tx.tasksOf(s, num, nil)
+	tasks := stored[:0]
+	for _, t := range stored {
 		if t = tx.planned(t); t != nil && t.DesiredState != swarm.TaskStateRemove {
 			tasks = append(tasks, t)
 		}
