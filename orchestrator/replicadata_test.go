@@ -69,6 +69,7 @@ func TestScalingUpAndDownKeepsTheReplicaThatWasSingle(t *testing.T) {
 	for script, want := range map[string]int{
 		"replicas=2":                                     2,
 		"replicas=4;run 1m;replicas=2":                   2,
+		"replicas=0;run 1m":                              2,
 		"replicas=0;run 1m;replicas=2":                   2,
 		"replicas=2;run 1m;history 0;fail db.2;run 1m":   2,
 		"node down n1;run 5m;report;run 1s;replicas=2":   2,
@@ -91,6 +92,16 @@ func TestScalingUpAndDownKeepsTheReplicaThatWasSingle(t *testing.T) {
 		snap := s.state.Snapshot()
 		if got := volumeplace.SingleSlot(snap, snap.Service("db")); got != want {
 			t.Errorf("after %q, slot %d remains, want %d:\n%s", script, got, want, s.table("db"))
+		}
+	}
+}
+
+func TestOnlyTheSingleReplicaKeepsItsDataWhenScaledAway(t *testing.T) {
+	for replicas, wantStale := range map[string]bool{"1": false, "2": true} {
+		s, holder := simWithReplicaVolumes(t, "deployed", "")
+		s.runScript("service db replicas=" + replicas + "\n\nrun 1m\n\nhang db\n\nservice db replicas=0\n\nrun 1s")
+		if stale := replicadata.Stale(s.state.Snapshot().Task(holder)); stale != wantStale {
+			t.Errorf("from %s replicas to 0: stale is %t, want %t", replicas, stale, wantStale)
 		}
 	}
 }
@@ -152,6 +163,23 @@ func (s *sim) groupWithDB(stays string) {
 				stacklabel.Key: "deployed", cluster.LabelStayWithVolumes: stays, cluster.LabelPlacementGroup: `{"Name":"db"}`,
 			}
 		})
+	}
+}
+
+func TestAReplicaFollowsItsGroup(t *testing.T) {
+	s, _ := simWithReplicaVolumes(t, "deployed", "")
+	s.groupWithDB("")
+	s.runScript("service other image=app:2\n\nrun 1m") // tasks that are older than their group stay
+	for task := range s.state.Snapshot().TasksOfSlot("other", 2) {
+		if task.Running() {
+			apart := *task
+			apart.NodeID = "n1"
+			s.commit(cluster.UpdateOf(&apart))
+		}
+	}
+	s.run(time.Minute)
+	if node := s.runsOn("db"); node == "" || s.runsOn("other") != node+" "+node {
+		t.Errorf("the group is split:\n%s%s", s.table("db"), s.table("other"))
 	}
 }
 
