@@ -111,6 +111,8 @@ type TaskPatch struct {
 	Details *StatusDetails `json:",omitempty"`
 	// AppliedAt is the leader's clock for a status report.
 	AppliedAt time.Time
+	// RunningSince is stored together with Status, unless the task has it already.
+	RunningSince time.Time `json:",omitzero"`
 	// NodeID assigns the task to a node. A patch with a NodeID does nothing if the task already has a node.
 	NodeID string
 	// NetworksAttachments and GenericResources were allocated for the task.
@@ -205,6 +207,9 @@ func (p *TaskPatch) apply(t *Task) *Task {
 		}
 		if !p.AppliedAt.IsZero() {
 			c.AppliedAt = p.AppliedAt
+		}
+		if t.RunningSince.IsZero() {
+			c.RunningSince = p.RunningSince
 		}
 	}
 	if p.NodeID != "" {

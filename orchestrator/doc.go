@@ -50,11 +50,11 @@
 //   - Tasks that replace another one and have no StartAfter were created by an update. Those that do not run yet occupy
 //     a worker of the update. They are kept until the update ends, whatever the history limit is.
 //   - Those of them that are marked as Retry try a slot again that had failed (retry.go).
+//   - RunningSince says when a task of an update began to run, and so whether its exit came within Monitor.
 //   - Labels of tasks name the node of a move and the node of a local volume.
 //
-// Only three things are kept in memory, and losing them does little harm: which address of a network was allocated last
-// (a new leader continues after the address of the newest task), when a task of an update began to run (a new leader
-// counts from its creation and misses some failures within Monitor), and the indexes of package scheduler.
+// Only two things are kept in memory, and losing them does little harm: which address of a network was allocated last
+// (a new leader continues after the address of the newest task), and the indexes of package scheduler.
 //
 // The package does no I/O, reads no clock, starts no goroutine and draws no random numbers. Its results do not depend
 // on the order of maps.

@@ -16,28 +16,6 @@ import (
 // monitor period of the update (--update-monitor), the time in which a new task's exit counts as a failure. A task is
 // Done if it has exited with 0 and is not meant to restart, like a migration.
 
-// startAllowance is how long a task is assumed to have been starting. The store does not say when it began to run.
-const startAllowance = time.Minute
-
-// outlivedMonitor reports whether a task has outlived the monitor period for certain. before is the task that it
-// replaces.
-func outlivedMonitor(t, before *cluster.Task, monitor time.Duration) bool {
-	if !cluster.Terminal(t.Status.State) {
-		return false
-	}
-	if hasFailed(t) && !statuscode.Started.In(t.Status.Message) {
-		return false // it never ran, however long it took to fail
-	}
-	start := t.CreatedAt
-	if t.StartAfter.After(start) {
-		start = t.StartAfter
-	}
-	if before != nil && stoppedFor(before, t) {
-		start = statusTime(before) // t had pulled its image by then
-	}
-	return statusTime(t).Sub(start) > monitor+startAllowance
-}
-
 // serverExited reports whether t, which has exited with 0, is a server that has quit instead of a one-time command: it
 // replaced a running task, and no task of another spec version has completed in its slot.
 func serverExited(tx *draft, sl *slot, t *cluster.Task) bool {
@@ -82,5 +60,6 @@ func NeverWorked(snap *cluster.Snapshot, s *cluster.Service, now time.Time) bool
 // hasWorked reports whether a task shows that its spec works: it is [Done], or has outlived the monitor period.
 func hasWorked(snap *cluster.Snapshot, t *cluster.Task, monitor time.Duration, now time.Time) bool {
 	runsOn := t.Running() && wallclock.Age(statusTime(t), now) > monitor
-	return Done(t) || runsOn || outlivedMonitor(t, snap.Task(t.Replaces), monitor)
+	ranOn := cluster.Terminal(t.Status.State) && uptime(t, snap.Task(t.Replaces)) > monitor
+	return Done(t) || runsOn || ranOn
 }

@@ -152,7 +152,6 @@ func (p *Planner) observeTask(old, new *cluster.Task) {
 	case new == nil:
 		s.addTask(old, -1)
 	}
-	s.observeRunning(old, new)
 	if s.inGroup() {
 		p.changedGroups[s.group.GroupID] = struct{}{}
 	}

@@ -69,8 +69,6 @@ type service struct {
 	failures map[int]failures
 	// checked is set if a task of this update runs because it has passed a check of its node.
 	checked bool
-	// runningSince has the time at which tasks of this update were first seen RUNNING, by task id.
-	runningSince map[string]time.Time
 	// updateStarted is UpdateStatus.StartedAt of the update that the fields above belong to.
 	updateStarted time.Time
 
@@ -130,17 +128,16 @@ type specVersion struct {
 
 func newService(id string) *service {
 	return &service{
-		id:           id,
-		versions:     make(map[uint64]specVersion),
-		handovers:    make(map[int]handover),
-		retries:      make(map[int]retry),
-		movedAt:      make(map[int]time.Time),
-		busy:         make(map[int]time.Time),
-		startEnds:    make(map[int]time.Time),
-		failures:     make(map[int]failures),
-		runningSince: make(map[string]time.Time),
-		dirty:        make(map[int]struct{}),
-		pending:      make(map[string]struct{}),
+		id:        id,
+		versions:  make(map[uint64]specVersion),
+		handovers: make(map[int]handover),
+		retries:   make(map[int]retry),
+		movedAt:   make(map[int]time.Time),
+		busy:      make(map[int]time.Time),
+		startEnds: make(map[int]time.Time),
+		failures:  make(map[int]failures),
+		dirty:     make(map[int]struct{}),
+		pending:   make(map[string]struct{}),
 	}
 }
 
@@ -247,7 +244,6 @@ func (s *service) matchUpdate() {
 	if !s.updateStarted.Equal(started) || !s.updating() {
 		s.updateStarted = started
 		s.forgetUpdate()
-		clear(s.runningSince)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 // sim is a whole cluster in one goroutine: the store, the planner, and an agent on every node that is up. Its time
@@ -43,6 +44,8 @@ type sim struct {
 	pulling map[string]bool
 	// idle stops all agents.
 	idle bool
+	// olderManager keeps RunningSince from being stored.
+	olderManager bool
 
 	names   map[string]string // task id -> service.slot, with #n for the nth task of the slot
 	nth     map[string]int
@@ -158,7 +161,11 @@ func (s *sim) agents() []cluster.Change {
 		for t := range s.state.Snapshot().TasksOfNode(n.ID) {
 			if status, ok := s.step(t); ok {
 				status.Timestamp = s.now
-				reports = append(reports, cluster.PatchTask(t.ID, cluster.TaskPatch{Status: &status, AppliedAt: s.now}))
+				patch := cluster.TaskPatch{Status: &status, AppliedAt: s.now}
+				if !s.olderManager {
+					patch.RunningSince = outcome.RunningSince(s.state.Snapshot(), t, status)
+				}
+				reports = append(reports, cluster.PatchTask(t.ID, patch))
 			}
 		}
 	}

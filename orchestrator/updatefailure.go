@@ -28,17 +28,6 @@ type failures struct {
 	done bool
 }
 
-// observeRunning notes when a task of an update was first seen RUNNING. The monitor period begins then.
-func (s *service) observeRunning(old, new *cluster.Task) {
-	switch {
-	case new == nil:
-		delete(s.runningSince, old.ID)
-	case s.obj == nil, !s.updating(), new.Replaces == "" && !s.resumes(), new.Status.State != swarm.TaskStateRunning:
-	case old == nil || old.Status.State != swarm.TaskStateRunning:
-		s.runningSince[new.ID] = statusTime(new)
-	}
-}
-
 func crashRule(tx *draft, s *service) outcome.CrashRule {
 	rule := outcome.CrashRuleOf(tx.snap, s.obj, tx.now)
 	rule.Monitor = updateConfig(s).Monitor
@@ -54,24 +43,22 @@ func earlyExit(tx *draft, sl *slot, t *cluster.Task) outcome.Exit {
 	if !endedByItself(t) {
 		return outcome.NoExit
 	}
-	since, seen := sl.runningSince[t.ID]
-	// If another manager was the leader when the task started, the time since its creation counts. The message of a
-	// failed task is that of the step in which it failed.
-	switch ran := hasCompleted(t) || statuscode.Started.In(t.Status.Message); {
-	case seen:
-	case !ran, isRetry(t), restarted(t):
-		since = statusTime(t)
-	default:
-		since = t.CreatedAt
-	}
-	rule := crashRule(tx, sl.service)
-	if statusTime(t).Sub(since) > rule.Monitor {
+	rule, ran := crashRule(tx, sl.service), uptime(t, tx.task(t.Replaces))
+	if ran > rule.Monitor {
 		return outcome.NoExit
 	}
-	if exit := rule.Exit(t, since); exit != outcome.ByDesign || !usedToKeepRunning(tx, sl, t) {
+	if exit := rule.Exit(t, ran); exit != outcome.ByDesign || !usedToKeepRunning(tx, sl, t) {
 		return exit
 	}
 	return outcome.Crash
+}
+
+// uptime returns how long a task that has ended was running. old is the task that it replaces, or nil.
+func uptime(t, old *cluster.Task) time.Duration {
+	if old == nil || !stoppedFor(old, t) {
+		return outcome.Uptime(t, nil)
+	}
+	return outcome.Uptime(t, old)
 }
 
 // usedToKeepRunning reports whether the previous version never exited, although it had the same restart delay. If so,

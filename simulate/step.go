@@ -194,7 +194,7 @@ func (w *World) expireTimers() {
 				returning = append(returning, t.id)
 			}
 		case taskReport:
-			changes = w.appendReport(changes, snap.Task(t.id))
+			changes = w.appendReport(changes, snap.Task(t.id), t.at)
 		}
 	}
 	w.store(append(volumeReports(snap, changes), changes...)...)

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
@@ -159,8 +160,9 @@ func (w *World) ReportNow() {
 	}
 }
 
-// appendReport appends the change with which the leader stores the task's next state.
-func (w *World) appendReport(changes []cluster.Change, t *cluster.Task) []cluster.Change {
+// appendReport appends the change with which the leader stores the task's next state. The report was due
+// at that time, and may have waited for an election since.
+func (w *World) appendReport(changes []cluster.Change, t *cluster.Task, due time.Time) []cluster.Change {
 	r := w.nextReport(t)
 	if r.state == "" {
 		return changes
@@ -168,5 +170,10 @@ func (w *World) appendReport(changes []cluster.Change, t *cluster.Task) []cluste
 	delete(w.killed, t.ID)
 	status := t.Status
 	status.State, status.Timestamp, status.Message, status.Err = r.state, w.now, string(r.state), r.err
-	return append(changes, cluster.PatchTask(t.ID, cluster.TaskPatch{Status: &status, AppliedAt: w.now}))
+	if cluster.Terminal(r.state) {
+		status.Timestamp = due // the wait is no uptime
+	}
+	patch := cluster.TaskPatch{Status: &status, AppliedAt: w.now}
+	patch.RunningSince = outcome.RunningSince(w.Snapshot(), t, status)
+	return append(changes, cluster.PatchTask(t.ID, patch))
 }

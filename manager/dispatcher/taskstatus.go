@@ -3,12 +3,15 @@ package dispatcher
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 // This file commits what an agent sends in its session: reports, which are numbered lists of task states, and repeated
@@ -50,7 +53,11 @@ func (s *session) storeReports(ctx context.Context) error {
 		if err := s.storeReplicaData(ctx, batch); err != nil {
 			return err
 		}
-		if err := s.commitReports(ctx, batch); err != nil {
+		err := s.commitReports(ctx, batch)
+		for cluster.Retryable(err) { // patches never conflict, but raising the cluster's feature level can
+			err = s.commitReports(ctx, batch)
+		}
+		if err != nil {
 			return err
 		}
 		s.reportsStored.Store(batch[len(batch)-1].Seq)
@@ -64,6 +71,7 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 	now := time.Now()
 	txn := &cluster.Txn{Time: now}
 	snap := s.d.cfg.Store.Snapshot()
+	mayStoreStart := sync.OnceValue(func() bool { return snap.CheckFeature(tasktime.FeatureRunningSince) == nil })
 	for _, r := range batch {
 		for _, t := range r.Tasks {
 			stored := snap.Task(t.ID)
@@ -79,6 +87,10 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 			}
 			s.d.baselines.noteStart(snap, stored, t)
 			patch := cluster.TaskPatch{Status: &t.Status, Details: storable(snap.FeatureLevel(), t.Details), AppliedAt: now}
+			since := outcome.RunningSince(snap, stored, t.Status)
+			if !since.IsZero() && mayStoreStart() {
+				patch.RunningSince = since
+			}
 			txn.Changes = append(txn.Changes, cluster.PatchTask(t.ID, patch))
 		}
 	}

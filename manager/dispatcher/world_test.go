@@ -38,6 +38,8 @@ type fakeStore struct {
 	busy chan struct{}
 	// maxChanges makes larger transactions fail; 0 means no limit.
 	maxChanges int
+	// conflicts is how many of the next proposals are refused.
+	conflicts int
 }
 
 func (s *fakeStore) Snapshot() *cluster.Snapshot {
@@ -79,6 +81,10 @@ func (s *fakeStore) Propose(ctx context.Context, txn *cluster.Txn) (uint64, erro
 	defer s.mu.Unlock()
 	if s.maxChanges > 0 && len(txn.Changes) > s.maxChanges {
 		return 0, errors.New("too large")
+	}
+	if s.conflicts > 0 {
+		s.conflicts--
+		return 0, cluster.ErrOutOfSequence
 	}
 	index := s.state.Index() + 1
 	ev, err := s.state.Apply(txn, index)

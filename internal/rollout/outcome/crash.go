@@ -54,15 +54,15 @@ func CrashRuleOf(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) Cr
 	return CrashRule{Service: &svc.Service, Monitor: Monitor(svc.Service), Dependencies: starts}
 }
 
-// Exit classifies the end of a task. runningSince is zero if the caller has not seen the task start.
-func (c CrashRule) Exit(t *cluster.Task, runningSince time.Time) Exit {
+// Exit classifies the end of a task. uptime is its [Uptime].
+func (c CrashRule) Exit(t *cluster.Task, uptime time.Duration) Exit {
 	clean, end := t.Status.State == swarm.TaskStateComplete, tasktime.Reported(t)
 	switch {
 	case clean && (FinishedInit(t) || !EndedEarly(t.Task)):
 		return Finished
 	case !EndedEarly(t.Task), interrupted(t):
 		return NoExit
-	case clean && (c.isPeriodic() || end.Sub(later(runningSince, earliestStart(t))) > c.Monitor):
+	case clean && (c.isPeriodic() || uptime > c.Monitor):
 		return ByDesign
 	case !refusedByNode(t) && c.MissesDependency(t, end):
 		return Excused
@@ -72,7 +72,7 @@ func (c CrashRule) Exit(t *cluster.Task, runningSince time.Time) Exit {
 
 // MissesDependency reports whether a starting dependency may be why a task does not work at a time.
 func (c CrashRule) MissesDependency(t *cluster.Task, at time.Time) bool {
-	return c.Dependencies != nil && c.Dependencies().Explain(earliestStart(t), at)
+	return c.Dependencies != nil && c.Dependencies().Explain(dueAt(t), at)
 }
 
 // isPeriodic reports whether the service uses its restart delay as a schedule.
@@ -92,7 +92,3 @@ func refusedByNode(t *cluster.Task) bool {
 	return t.Status.State == swarm.TaskStateRejected || cause == cluster.CauseReadyTimeout ||
 		cause == cluster.CauseBadResponse || cause == cluster.CauseHealthOverdue
 }
-
-// earliestStart stands in for the start of a container, which is not stored. It is close for a restart, which is
-// prepared during its delay. Any other task may have pulled its image first.
-func earliestStart(t *cluster.Task) time.Time { return later(t.CreatedAt, t.StartAfter) }

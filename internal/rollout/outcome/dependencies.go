@@ -74,7 +74,7 @@ func DependencyStarts(snap *cluster.Snapshot, svc *cluster.Service, now time.Tim
 	for _, t := range tasks {
 		old := snap.Task(t.Replaces)
 		followsExit := !t.StartAfter.IsZero() && (old == nil || EndedEarly(old.Task) && !interrupted(old))
-		if followsExit && !starts.Explain(earliestStart(cmp.Or(old, t)), t.CreatedAt) {
+		if followsExit && !starts.Explain(dueAt(cmp.Or(old, t)), t.CreatedAt) {
 			continue
 		}
 		if until := startEnd(snap, t, declared[t.ServiceID], now); !until.IsZero() {

@@ -37,11 +37,11 @@ type History struct {
 func (c CrashRule) History(tasks []*cluster.Task) (h History) {
 	byAge := func(a, b *cluster.Task) int { return tasktime.Compare(&a.Task, &b.Task) }
 	for _, t := range slices.SortedStableFunc(slices.Values(tasks), byAge) {
-		switch c.Exit(t, time.Time{}) {
+		switch c.Exit(t, Uptime(t, nil)) {
 		case Finished:
 			h = History{}
 		case ByDesign:
-			isCertain := c.isPeriodic() || !t.StartAfter.IsZero() // see earliestStart
+			isCertain := c.isPeriodic() || !t.StartAfter.IsZero() // see guessUptime
 			h = History{Repeats: isCertain && !HasPortOrDomain(&c.Service.Spec)}
 		case Excused:
 			h = History{Crashes: h.Crashes, suspect: t}
@@ -73,16 +73,11 @@ func (h History) IsCrashLoop(current swarm.Task, minUptime time.Duration, now ti
 
 // recoveryTime returns how long a task must run to show that it does not exit like the one before it.
 func (h History) recoveryTime() time.Duration {
-	if h.suspect == nil || diedStarting(h.suspect) {
-		return 0 // a task that runs has come further
+	if h.suspect == nil {
+		return 0
 	}
-	lifetime := min(tasktime.Reported(h.suspect).Sub(earliestStart(h.suspect)), crashWindow)
+	lifetime := min(Uptime(h.suspect, nil), crashWindow)
 	return lifetime + min(lifetime, recoveryMargin)
-}
-
-// diedStarting reports whether a task ended before it was ready. It keeps the message of the step in which it failed.
-func diedStarting(t *cluster.Task) bool {
-	return refusedByNode(t) || t.Status.Message == string(swarm.TaskStateStarting)
 }
 
 // IsResting reports whether the replica is a periodic worker between two runs, with nothing in the way of the next.

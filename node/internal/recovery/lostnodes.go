@@ -114,6 +114,7 @@ func unassigned(snap *cluster.Snapshot, t *cluster.Task, now time.Time) *cluster
 	slot := slices.Collect(snap.TasksOfSlot(t.ServiceID, t.Slot))
 	next.Labels = replicadata.WithHostname(next.Labels, replicadata.NextHostname(snap, snap.Service(t.ServiceID), t, slot))
 	next.NodeID, next.NetworksAttachments, next.GenericResources, next.Details = "", nil, nil, nil
+	next.RunningSince = time.Time{}
 	for _, a := range t.NetworksAttachments {
 		// A task that is held back may have the address of the task that it waits for.
 		if t.DesiredState == swarm.TaskStateRunning && !cluster.Terminal(t.Status.State) &&

@@ -1,6 +1,9 @@
 package codec
 
-import "github.com/miniswarm/miniswarm/cluster"
+import (
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+)
 
 // A manager stops at a stored field that it does not know. These tables give the feature level that each newer field
 // and object kind needs, so that the leader can refuse a write until every manager's version can decode it.
@@ -76,6 +79,9 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Release.RetriedMigration": cluster.FeatureRetriedMigration,
 	"cluster.Release.AssumedMigration": cluster.FeatureAssumedMigration,
 	"cluster.Release.LongRunning":      cluster.FeatureAssumedMigration,
+
+	"cluster.Task.RunningSince":      tasktime.FeatureRunningSince,
+	"cluster.TaskPatch.RunningSince": tasktime.FeatureRunningSince,
 
 	"cluster.Baseline.SlowStart": cluster.FeatureSlowStart,
 

@@ -45,7 +45,7 @@ var fieldNames = []string{
 	"Spread", "Segments", "URL", "CACert", "File", "SecretID", "SecretName", "ConfigID", "ConfigName", "Hard",
 	"Soft", "Registry", "Disable", "Level", "Profile", "Propagation", "NonRecursive", "CreateMountpoint",
 	"ReadOnlyNonRecursive", "ReadOnlyForceRecursive", "NoCopy", "Subpath", "DriverConfig", "SizeBytes",
-	"SpreadDescriptor", "UID", "GID", "Rotation", "LastForcedRotation", "CrossSigned",
+	"SpreadDescriptor", "UID", "GID", "Rotation", "LastForcedRotation", "CrossSigned", "RunningSince",
 }
 
 var fieldNumbers = func() map[string]uint64 {
