@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
@@ -42,16 +43,18 @@ type crashingUpdate struct {
 	FaultAt time.Duration
 }
 
-// leaderChangeMonitor is longer than an election and the return of the nodes. A task that starts and ends while its
-// node has no leader counts as having failed at once.
-const leaderChangeMonitor = 10 * time.Second
-
+// drawCrashingUpdate draws at least two replicas. If the last replica crashes during an election in which its monitor
+// period ends, the next leader can complete the update before the report arrives (docs/reference/updates.md).
 func drawCrashingUpdate(random *rand.Rand) crashingUpdate {
-	early := time.Second + upTo(random, leaderChangeMonitor-2*time.Second)
-	late := leaderChangeMonitor + time.Second + upTo(random, 3*time.Second)
+	early := time.Second + upTo(random, tasktime.DefaultMonitor-1500*time.Millisecond)
+	late := tasktime.DefaultMonitor + time.Second + upTo(random, 3*time.Second)
 	u := crashingUpdate{
-		Replicas: 2 + random.IntN(2), Order: pick(random, startFirst, stopFirst), Action: pick(random, pauseUpdate, rollBack),
-		Pull: upTo(random, 40*time.Second), Uptime: pick(random, early, early, late), Fault: pick(random, kill, transfer),
+		Replicas: 2 + random.IntN(2),
+		Order:    pick(random, startFirst, stopFirst),
+		Action:   pick(random, pauseUpdate, rollBack),
+		Pull:     upTo(random, 40*time.Second),
+		Uptime:   pick(random, early, early, late),
+		Fault:    pick(random, kill, power, isolate, transfer),
 	}
 	u.FaultAt = max(0, u.Pull-2*time.Second) + upTo(random, u.Uptime+2*time.Second)
 	return u
@@ -59,7 +62,7 @@ func drawCrashingUpdate(random *rand.Rand) crashingUpdate {
 
 func (u crashingUpdate) outcome() swarm.UpdateState {
 	switch {
-	case u.Uptime > leaderChangeMonitor:
+	case u.Uptime > tasktime.DefaultMonitor:
 		return swarm.UpdateStateCompleted
 	case u.Action == rollBack:
 		return swarm.UpdateStateRollbackCompleted
@@ -75,8 +78,7 @@ func (u crashingUpdate) file(image string) string {
 		"    deploy:",
 		"      placement: {constraints: [node.role == worker]}",
 		fmt.Sprintf("      replicas: %d", u.Replicas),
-		fmt.Sprintf("      update_config: {order: %s, failure_action: %s, monitor: %s}",
-			u.Order, u.Action, leaderChangeMonitor),
+		fmt.Sprintf("      update_config: {order: %s, failure_action: %s}", u.Order, u.Action),
 	}, "\n")
 }
 
@@ -84,6 +86,7 @@ func (u crashingUpdate) file(image string) string {
 func (u crashingUpdate) play(ctx context.Context, s *stackRun, changesLeader bool) (state swarm.UpdateState) {
 	const oldImage, newImage = "worker:1", "worker:2"
 	w, cli := s.w, &commands{ctx: ctx, w: s.w}
+	w.invariants.allStartFirst.Store(u.Order == startFirst)
 	w.programs.set(oldImage, &program{})
 	w.programs.set(newImage, &program{lifetime: u.Uptime, exitCode: 1})
 	for _, h := range w.hosts {

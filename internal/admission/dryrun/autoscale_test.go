@@ -113,7 +113,7 @@ func TestAnAutomaticRollbackKeepsTheAutoscaledCount(t *testing.T) {
 	w.deploy(Service{Spec: scaledSpec("app:1")})
 	w.runs(2, "app:1")
 	w.deploy(Service{Spec: scaledSpec("app:2")})
-	w.wait(8 * time.Second)
+	w.wait(4 * time.Second) // the first new replica is within its monitor period
 	w.autoscale(5)
 	for task := range w.Snapshot().Tasks() {
 		if task.Spec.ContainerSpec.Image == "app:2" {

@@ -141,3 +141,13 @@ func TestRecoveredVolumeStaysAdopted(t *testing.T) {
 		t.Errorf("got %+v", v)
 	}
 }
+
+func TestARestoredTaskHasNotBegunToRun(t *testing.T) {
+	svc, task := &cluster.Service{}, &cluster.Task{RunningSince: time.Unix(1, 0)}
+	svc.ID, task.ID, task.ServiceID = "web", "t1", "web"
+	state := cluster.NewState()
+	state.Restore(svc)
+	if since := unassigned(state.Snapshot(), task, time.Unix(2, 0)).RunningSince; !since.IsZero() {
+		t.Errorf("the task runs since %s", since)
+	}
+}
