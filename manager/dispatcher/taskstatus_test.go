@@ -82,8 +82,8 @@ func TestTheStartOfAnUpdatesTaskIsStored(t *testing.T) {
 				if i == c.want {
 					want = nodeClock
 				}
-				report := protocol.TaskStatus{ID: "t1", Status: swarm.TaskStatus{State: state, Timestamp: nodeClock}}
-				a.send(protocol.FromAgent{Status: &protocol.Status{Seq: uint64(i + 1), Tasks: []protocol.TaskStatus{report}}})
+				tasks := []protocol.TaskStatus{{ID: "t1", Status: swarm.TaskStatus{State: state, Timestamp: nodeClock}}}
+				a.send(protocol.FromAgent{Status: &protocol.Status{Seq: uint64(i + 1), Tasks: tasks}})
 				synctest.Wait()
 			}
 			if got := w.task("t1").RunningSince; !got.Equal(want) {

@@ -85,3 +85,41 @@ func TestFeatureLevels(t *testing.T) {
 	c.upgrade(t, "vm2", baseLevelRelease)
 	c.untilPrinted(t, "service ls", "db")
 }
+
+// An update stores when its tasks began to run, but only once no manager of 0.9 is left.
+func TestTheFirstUpdateAfterAnUpgradeEndsDowngrades(t *testing.T) {
+	c := ownCluster(t, "level9", lab.Options{Nodes: 2})
+	old := releasedBinary(t, level8Release)
+	c.managers, c.workers = []string{"vm1", "vm2"}, nil
+	c.downgrade(t, "vm2", old, level8Release)
+	c.typed(t, "init --advertise-addr eth0")
+	token := strings.TrimSpace(c.typed(t, "token -q manager"))
+	c.miniswarm(t, "vm2", "join", "--advertise-addr", "eth0", "--token", token, c.addr("vm1", 2377))
+	c.waitAllReady(t)
+	c.typed(t, "service create --name web --replicas 2 --update-monitor 1ms", c.witness+":1")
+	c.typed(t, "service update --force web")
+	upgrade := func() {
+		c.upgrade(t, "vm2", level8Release)
+		eventually(t, "all managers have reported the upgrade", stepTimeout, func() error {
+			return c.checkVersions(t, "0.9", nil)
+		})
+		c.waitAllReady(t)
+	}
+
+	// Neither that update nor a start outside of one has raised the level.
+	upgrade()
+	c.typed(t, "service scale web=3")
+	c.downgrade(t, "vm2", old, level8Release)
+	c.untilPrinted(t, "service ls", "3/3")
+
+	upgrade()
+	c.typed(t, "service update --force web")
+	c.runOn(t, "vm2", "mount", "--bind", old, c.binary)
+	must(t, c.StopDaemon(t.Context(), "vm2"))
+	t.Log("start of the downgraded manager:", c.StartDaemon(t.Context(), "vm2"))
+	eventually(t, "the downgraded manager says why it cannot run", stepTimeout, func() error {
+		return contains(readFile(t, c.hosts[1].DaemonLog), "written by a newer version of miniswarm")
+	})
+	c.upgrade(t, "vm2", level8Release)
+	c.untilPrinted(t, "service ls", "3/3")
+}
