@@ -35,7 +35,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/logretention"
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
 	"github.com/miniswarm/miniswarm/internal/stream/portforward"
-	"github.com/miniswarm/miniswarm/internal/volume/volumehost"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumehost"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 

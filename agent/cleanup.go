@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
-	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
+	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
 )
 
 // This file garbage-collects what removed tasks leave on the node: containers, secrets and configs, /etc/hosts files,

@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/service/members"
+	"github.com/miniswarm/miniswarm/internal/rollout/members"
 )
 
 // The node's DNS server identifies a container by the source address of its query, and resolves names on that

@@ -7,7 +7,7 @@ import (
 	"net/http"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
-	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 )
 
 // maxPullRequest leaves room for long credentials.

@@ -4,7 +4,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
 // showListensUnhealthy reports that a starting container listens on a port but is not healthy yet. The leader can then

@@ -11,8 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
-	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
 )
 
 // Replica volumes are the anonymous volumes and writable uploaded files of a stack's replicas. This file connects

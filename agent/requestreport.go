@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // requestReporter turns the HTTP request counters of the node's reverse proxy into reports for the leader.

@@ -16,12 +16,12 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/service/taskstep"
-	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
-	"github.com/miniswarm/miniswarm/internal/volume/volumehost"
+	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumehost"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/load/meter"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/meter"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // Meter measures the CPU and memory usage of the node and its containers; *meter.Meter implements it.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/load/meter"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/meter"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // slowMeter counts its samples, and takes a while for each.

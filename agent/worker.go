@@ -17,8 +17,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/stack/composehost"
-	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
-	"github.com/miniswarm/miniswarm/internal/volume/volumehost"
+	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumehost"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 

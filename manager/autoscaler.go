@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // stepBuffer is how many steps of the autoscaler may wait for a busy orchestrator loop, which adds them to any

@@ -7,10 +7,10 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
-	"github.com/miniswarm/miniswarm/internal/rollout/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
-	"github.com/miniswarm/miniswarm/internal/rollout/siteprobe"
+	"github.com/miniswarm/miniswarm/internal/stack/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
+	"github.com/miniswarm/miniswarm/internal/stack/siteprobe"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/job/jobstarter"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
-	"github.com/miniswarm/miniswarm/internal/service/jobstarter"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 	"github.com/miniswarm/miniswarm/node/metrics"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
 // checkDetails checks that the stored details say what the sentences say, and that a cluster below their level has

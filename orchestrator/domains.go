@@ -5,8 +5,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/https/restriction"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
 // This file keeps an automatic rollback from breaking the rules for domains, the host names that the reverse proxy

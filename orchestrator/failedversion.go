@@ -7,9 +7,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 // These rules decide whether a version of a service has ever worked. The usual evidence is a task that has outlived the

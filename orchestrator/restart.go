@@ -10,9 +10,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 // This file implements restart policies. A replacement is held back until the restart delay has passed and its

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/service/oneoff"
+	"github.com/miniswarm/miniswarm/internal/job/oneoff"
 )
 
 // comeBack does what the dispatcher does when a node returns that was only unreachable.

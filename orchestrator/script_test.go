@@ -17,7 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
-	"github.com/miniswarm/miniswarm/internal/service/oneoff"
+	"github.com/miniswarm/miniswarm/internal/job/oneoff"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 

@@ -4,8 +4,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 // This file reads the progress of a rolling update (update.go) from the stored tasks.

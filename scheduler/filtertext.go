@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
 // entry returns the filter's entry in filters, nil if it has none.

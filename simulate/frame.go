@@ -8,7 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
-	"github.com/miniswarm/miniswarm/internal/study/simload"
+	"github.com/miniswarm/miniswarm/internal/load/simload"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/study/queueing"
-	"github.com/miniswarm/miniswarm/internal/study/simload"
+	"github.com/miniswarm/miniswarm/internal/load/queueing"
+	"github.com/miniswarm/miniswarm/internal/load/simload"
 )
 
 // This file sends simulated requests to the services of a World, a simulated cluster. A queueing model advances

@@ -11,8 +11,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/study/queueing"
-	"github.com/miniswarm/miniswarm/internal/study/simload"
+	"github.com/miniswarm/miniswarm/internal/load/queueing"
+	"github.com/miniswarm/miniswarm/internal/load/simload"
 )
 
 // loadedWorld returns nodes of two cores, on which the service web has that autoscaling policy and rate.

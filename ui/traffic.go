@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
-	"github.com/miniswarm/miniswarm/internal/study/queueing"
+	"github.com/miniswarm/miniswarm/internal/load/queueing"
+	"github.com/miniswarm/miniswarm/internal/load/simload"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
-	"github.com/miniswarm/miniswarm/internal/study/simload"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

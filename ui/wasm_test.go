@@ -17,7 +17,7 @@ func TestSiteImportsNothingThatOnlyAHostCanUse(t *testing.T) {
 		"github.com/docker/docker/client", "go.opentelemetry.io/", "google.golang.org/", "go.etcd.io/",
 		"github.com/prometheus/", "golang.org/x/crypto/", "html/template", "net/http/httputil",
 		"github.com/miniswarm/miniswarm/raftstore", "github.com/miniswarm/miniswarm/manager",
-		"github.com/miniswarm/miniswarm/agent", "github.com/miniswarm/miniswarm/internal/api/daemonclient",
+		"github.com/miniswarm/miniswarm/agent", "github.com/miniswarm/miniswarm/internal/client/daemonclient",
 	} {
 		if strings.Contains("\n"+string(out), "\n"+forbidden) {
 			t.Errorf("the site imports %s: use it only in files with the build constraint !js", forbidden)

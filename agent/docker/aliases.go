@@ -9,9 +9,9 @@ import (
 	"github.com/docker/docker/api/types/system"
 
 	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
-	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/namespaces"
 	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // This file has the public names whose implementation is in a package below internal/. See there for their methods.
@@ -80,6 +80,9 @@ func NewImageStore(a *Adapter, dirs func(system.Info) []string) ImageStore {
 	return engineclient.NewImageStore(a, dirs)
 }
 
+// EngineName returns the engine's name for the image of a spec.
+func EngineName(ref string) string { return engineclient.ImageName(ref) }
+
 // ImageVolumes returns the paths that an image declares as a VOLUME.
 func ImageVolumes(ctx context.Context, a *Adapter, ref string) ([]string, error) {
 	return engineclient.ImageVolumes(ctx, a, ref)
@@ -104,9 +107,9 @@ func RemappedRoot(info system.Info) (uid, gid int) { return engineclient.Remappe
 
 // Labels of the engine's networks that belong to networks of the cluster.
 const (
-	LabelNetworkNode = bridges.LabelNetworkNode
-	LabelNetworkID   = bridges.LabelNetworkID
-	LabelNetworkName = bridges.LabelNetworkName
+	LabelNetworkNode = engineclient.LabelNetworkNode
+	LabelNetworkID   = engineclient.LabelNetworkID
+	LabelNetworkName = engineclient.LabelNetworkName
 )
 
 // Networks makes and removes the engine's networks for the cluster's networks, on one node. Tasks use it when they

@@ -457,15 +457,3 @@ func expand(t *cluster.Task, n Node) (expanded, error) {
 	mounts, err := withDaemonSocket(f.Mounts, t.Spec.ContainerSpec, n)
 	return expanded{f.Env, f.Hostname, mounts}, err
 }
-
-// EngineName returns the engine's name for the image of a spec. An engine knows a digest only together with the
-// registry that it pulled from, and for an image stored in the cluster that is a port which changes. So the digest of
-// such an image becomes its tag.
-func EngineName(ref string) string {
-	id, isStored := cluster.KeptImage(ref)
-	if !isStored {
-		return ref
-	}
-	repository := ref[:strings.IndexAny(ref, ":@")]
-	return repository + ":" + strings.TrimPrefix(id, "sha256:")
-}

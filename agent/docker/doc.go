@@ -1,4 +1,4 @@
-// Package docker runs tasks on a Docker Engine. Only this package of the agent uses the engine's client.
+// Package docker runs tasks on a Docker Engine.
 //
 // # Parts
 //
@@ -15,12 +15,9 @@
 // [Engine] lists what controllers need from an engine. [Adapter] implements it for a real one, and package fake for
 // tests.
 //
-// Larger parts that do not depend on a controller are packages below internal/, and aliases.go has their public names:
-//
-//   - engineclient calls the engine's API and classifies its errors.
-//   - bridges creates the engine's networks.
-//   - healthcheck configures health checks and interprets their results.
-//   - namespaces acts inside a container's namespaces.
+// Larger parts that do not depend on a controller are other packages, and aliases.go has their public names. The client
+// of the engine's API is in internal/engine. Package bridges creates the engine's networks, and package namespaces acts
+// inside a container's namespaces.
 //
 // # Secrets and configs
 //

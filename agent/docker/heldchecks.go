@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
-	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
+	"github.com/miniswarm/miniswarm/internal/engine/healthcheck"
 )
 
 // During a hold, a node makes new connections to a service wait while the service's only replica is being replaced. The

@@ -6,8 +6,8 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
-	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/healthcheck"
 )
 
 func TestFailuresDuringAHoldDoNotCount(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/service/members"
+	"github.com/miniswarm/miniswarm/internal/rollout/members"
 )
 
 // unhealthyListenerPoll is how often the ports of a container are read while it waits for its health check.

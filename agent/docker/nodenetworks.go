@@ -13,7 +13,7 @@ import (
 	"github.com/docker/go-connections/nat"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 )
 

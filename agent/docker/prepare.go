@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
-	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // Prepare makes the task's networks, pulls its image and creates its container. It continues with a container that

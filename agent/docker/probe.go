@@ -16,7 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	httpprobe "github.com/miniswarm/miniswarm/internal/rollout/probe"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"

@@ -10,8 +10,8 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
 )
 

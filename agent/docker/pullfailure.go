@@ -8,9 +8,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	"github.com/miniswarm/miniswarm/internal/image/registryerror"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 // pullRetryPeriod is how long after its first failure a pull is repeated.

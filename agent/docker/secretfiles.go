@@ -14,9 +14,9 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/template"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // Payloads returns the secrets and configs that the managers have sent to this node. It waits for one that may still

@@ -10,9 +10,9 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 
-	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
-	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
+	"github.com/miniswarm/miniswarm/internal/engine/healthcheck"
 )
 
 // Start starts the container. It returns when the container runs and, if it has a health check, is healthy. Without a

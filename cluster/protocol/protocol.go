@@ -82,7 +82,7 @@ type Busy struct{ Tasks []string }
 
 // Usage says what a node and its replicas use. An agent sends it only if the leader's [Welcome] asks for it.
 type Usage struct {
-	// Samples is an encoded report of package internal/load/usage.
+	// Samples is an encoded report of package internal/metrics/usage.
 	Samples []byte
 	// Requests is an encoded report of the node's proxy, of the same package. It is empty if no proxy runs.
 	Requests []byte `json:",omitempty"`

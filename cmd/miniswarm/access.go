@@ -19,9 +19,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/grants"
 	"github.com/miniswarm/miniswarm/internal/access/relay"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/base/shellword"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 

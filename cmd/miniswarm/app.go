@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/labcmd"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/simulation"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/top"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 // newApp returns the tree of commands.

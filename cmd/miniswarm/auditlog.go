@@ -13,8 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 // auditLogCommand returns "access log", which prints the audit log: who did what.

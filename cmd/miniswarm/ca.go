@@ -24,7 +24,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
-	"github.com/miniswarm/miniswarm/internal/rollout/converge"
+	"github.com/miniswarm/miniswarm/internal/client/converge"
 )
 
 // This file has "miniswarm ca", which displays or rotates the root CA. "The root" is the CA's certificate.

@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/labcmd"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 // completeName is the hidden command that the completion scripts run. Its arguments are the words before the cursor,

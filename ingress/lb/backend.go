@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/https/upstream"
+	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
 // downUserTimeout is how long data to a backend that is down may stay unacknowledged before the kernel closes the

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/https/upstream"
+	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
 // This file has the HTTP mode of "miniswarm lb", which balances single requests over backends. A failed request goes to

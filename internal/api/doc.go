@@ -4,8 +4,7 @@
 //
 // A request takes this path:
 //
-//  1. A command in cmd/miniswarm calls package daemonclient. Its calls.go has one function for a route, and client.go
-//     connects to the daemon's socket.
+//  1. A command in cmd/miniswarm calls internal/client/daemonclient, which connects to the daemon's socket.
 //  2. manager/engineapi/routes.go leads the route to its handler. If only the leader can respond,
 //     manager/engineapi/leaderforward.go passes the request on.
 //  3. The handler reads the request and writes the response with package httpapi, in the way of Docker's API. The

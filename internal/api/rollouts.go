@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
 // The routes that a waiting command polls to learn whether a service's rollout, or a release (one deployment of a

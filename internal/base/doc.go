@@ -4,6 +4,7 @@
 // These are pure, so the planner may use them:
 //
 //   - nodename returns a node's display name, and nodeleft marks one that has left.
+//   - statuscode has the sentences in the status of tasks and updates, and reads the details beside them.
 //   - tasktime says when a task got its state, and how long a new task is watched by default.
 //   - wallclock has the rules for times from a clock that was wrong.
 //   - silence says when so many nodes are unreachable that the leader doubts itself.

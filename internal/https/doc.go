@@ -3,7 +3,7 @@
 //
 // From "service create --domain" to the disk:
 //
-//  1. The command writes the label cluster.LabelDomain, the only stored form. Package domain reads it, and
+//  1. The command writes the label cluster.LabelDomain, the only stored form. internal/network/domain reads it, and
 //     internal/admission/specs/domains.go refuses what cannot work.
 //  2. On the leader, package certificates plans a certificate for each name (plan.go), decides when it is due
 //     (renewal.go) and orders it (order.go). Each step, the key and the chain go into the Raft log.
@@ -16,8 +16,8 @@
 //
 //  1. Package proxy terminates TLS (serve.go), finds the route (routes.go), chooses a replica (choose.go), and retries
 //     on another one if that is safe (delivery.go). While the only replica is replaced, requests wait (handover.go).
-//  2. Package upstream sends the request and passes the response on. "miniswarm lb --http" uses it too.
-//  3. The proxy's counts go back through proxyhost to the agent, and join the samples of internal/load.
+//  2. internal/stream/upstream sends the request and passes the response on. "miniswarm lb --http" uses it too.
+//  3. The proxy's counts go back through proxyhost to the agent, and join the samples of internal/metrics.
 //
 // A domain's rules, such as basic auth, the IP allowlist, redirects and the error page for maintenance mode, are labels
 // too. Package rules reads them on the leader, and they travel with the certificates. The proxy applies them

@@ -1,13 +1,16 @@
 // Package rollout is the subsystem that decides whether a new version works. Failing a good version is as bad as
 // passing a broken one, so every failure needs evidence: a crash, or a difference from the last good version.
 //
-//   - readiness keeps the baseline of that version, and compares each new replica before it gets traffic.
-//   - outcome has the crash rule, and turns a service's tasks into progressing, succeeded or failed.
-//   - domaincheck compares all domains of a stack afterward, because a backend can break a site. siteprobe collects its
-//     probes from the nodes.
-//   - probe is the HTTP client of both comparisons.
-//   - errorrate compares real requests, if the user has set a limit.
-//   - converge is the client's side: it waits for the outcome, shows the progress and explains a failure.
+// A rolling update takes this path:
 //
-// Only probe, siteprobe and converge do I/O. The orchestrator takes the failure action for all of them.
+//  1. The command sends the spec to manager/engineapi/services.go. internal/admission/specs checks it, and
+//     updatespec.go there decides whether an earlier update goes on. The leader stores the service in raft.
+//  2. orchestrator/update.go replaces the tasks, and orchestrator/updatefailure.go pauses or rolls back. members
+//     recognizes the services of a replicated store, which orchestrator/members.go updates one at a time.
+//  3. readiness says what a new replica must do: meet the baseline that manager/dispatcher/baselines.go has observed.
+//     The dispatcher sends that to the node, and agent/docker/readiness.go checks it with the HTTP client probe.
+//  4. errorrate compares real requests, if the user has set a limit. manager/errorrate.go stores the result.
+//  5. internal/stack/domaincheck compares all domains of the stack afterward, because a backend can break a site.
+//  6. outcome has the crash rule, and says whether the rollout has succeeded or failed, both to the waiting command
+//     (internal/client/converge) and to the history of a stack (internal/stack/releases).
 package rollout

@@ -11,7 +11,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
 // This file reads the values of the settings for domains, their certificates and the proxy.

@@ -15,7 +15,7 @@
 //
 //   - Package tasklog carries "service logs", with all logs of a node on one stream.
 //   - Package portforward carries "service forward", with one stream for each TCP connection.
-//   - internal/volume/volumecopy carries the data of volumes.
+//   - internal/transfer/volumecopy carries the data of volumes.
 //
-// Package keepalive has the connections that outlive a daemon.
+// Package keepalive has the connections that outlive a daemon. Package upstream is the HTTP client of both proxies.
 package stream

@@ -8,8 +8,7 @@
 //  2. Package leaderwork gives the world's leaders their work beside the planner: schedules, automatic rebalancing, and
 //     the moves and copies of volumes.
 //  3. Package scenario plays the events (event.go, run.go) and answers the questions (question.go).
-//  4. If a service has a load, package simload puts it on the replicas in each second, and package queueing computes
-//     what becomes of the requests. The results are samples like those of real nodes, which the real autoscaler reads.
+//  4. If a service has a load, internal/load/simload turns it into samples, which the real autoscaler reads.
 //  5. Package sizing plays a load again and again, to compare scaling policies (policies.go) or to find enough
 //     replicas and machines (needs.go).
 //

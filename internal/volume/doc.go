@@ -1,26 +1,8 @@
-// Package volume is the subsystem for local volumes: where they are, and how their data gets to another node. It has no
-// code.
+// Package volume is the subsystem that knows where local volumes are. It has no code. internal/transfer moves them.
 //
-// The path of "miniswarm volume move", from the command to the disk:
+// volumereport finds a node's volumes and their sizes, and the agent reports them. volumelist makes "volume ls" and
+// "volume rm" of the reports, and volumeplace keeps a replica where its data is. treecopy copies a volume's files.
 //
-//	cmd/miniswarm/internal/volume/move.go  sends the request, and follows the transfer
-//	manager/engineapi/volumetransfers.go   hands it to the leader's volumetransfer.Carrier
-//	volumetransfer/preflight.go, move.go   refuse what is bound to fail, and store the transfer in raft
-//	volumetransfer/movesteps.go            decides the next step: copy, wait, stop, finish, activate
-//	volumetransfer/calls.go                makes the step's calls to the nodes
-//	volumecopy/relay.go, link.go           relay the data between the streams that both nodes open to the leader
-//	agent/leaderstreams.go                 gives a stream to the node's volumehost.Host
-//	volumehost/source.go, target.go        read the volume, and write into a staging directory (staging.go)
-//	treecopy                               finds, writes and verifies the changed blocks
-//	volumehost/activate.go                 makes the staging directory the engine's volume, by one rename
-//
-// A standby copy takes the same path. It stops no task: volumehost/pause.go pauses the writers for the last pass.
-// Exports and imports go from volumearchive straight to volumecopy. What a failed transfer leaves is removed by the
-// files garbagecollection.go, of the leader and of the node.
-//
-// Knowledge goes the other way. volumereport finds a node's volumes and their sizes, and the agent reports them.
-// volumelist makes "volume ls" and "volume rm" of the reports, and volumeplace keeps a replica where its data is.
-//
-// All of this needs only a volume's name. replicadata and replicastore give one to a stack's anonymous volumes and
-// writable files, and hostdata to its bind mounts.
+// All of this needs only a volume's name. replicadata gives one to a stack's anonymous volumes and writable files, and
+// hostdata to its bind mounts.
 package volume

@@ -12,9 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 // Nodes run the readiness checks, and the leader tells them which responses to expect from each task. For a task of an

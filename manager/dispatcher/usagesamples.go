@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // maxSamplesSize bounds one report of a node. It has room for 3,000 replicas. The HTTP request metrics may take twice

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 func TestSamplesStayOutOfTheStoreAndBadOnesEndNoSession(t *testing.T) {

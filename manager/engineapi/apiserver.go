@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/audit"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/rollout/siteprobe"
+	"github.com/miniswarm/miniswarm/internal/stack/siteprobe"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/eventstream"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"

@@ -19,10 +19,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/stack/servicetable"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/servicetable"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/service/oneoff"
+	"github.com/miniswarm/miniswarm/internal/job/oneoff"
 )
 
 // These endpoints serve 'miniswarm service run'. A one-off task runs a single command with a service's spec, but is not

@@ -12,13 +12,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
-	"github.com/miniswarm/miniswarm/internal/rollout/domaincheck"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
-	"github.com/miniswarm/miniswarm/internal/rollout/siteprobe"
+	"github.com/miniswarm/miniswarm/internal/stack/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
-	"github.com/miniswarm/miniswarm/internal/stack/servicetable"
+	"github.com/miniswarm/miniswarm/internal/stack/siteprobe"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/servicetable"
 )
 
 // The CLI uses these endpoints while waiting for a deployment. They also probe domains for the domain check, which

@@ -11,7 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumetransfer"
 )
 
 // HeaderStale with the value "true" asks for the state of the manager that gets the request, without the leader. The

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/service/members"
+	"github.com/miniswarm/miniswarm/internal/rollout/members"
 )
 
 func TestAKeyDeclaresAStoreOnlyInItsStack(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // This file has the disk checks of 'miniswarm doctor': free space, inodes and fsync latency. A finding is Good, Bad (a

@@ -1,6 +1,6 @@
 package metrics
 
-import "github.com/miniswarm/miniswarm/internal/load/usage"
+import "github.com/miniswarm/miniswarm/internal/metrics/usage"
 
 // diskSeries are the Prometheus metrics about every node's disks. The leader exports them from the nodes' samples.
 var diskSeries = []series{

@@ -14,7 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/examples/prime/load/loadgen"
 	"github.com/miniswarm/miniswarm/internal/api"
-	samples "github.com/miniswarm/miniswarm/internal/load/usage"
+	samples "github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 	"github.com/miniswarm/miniswarm/lab"
 )

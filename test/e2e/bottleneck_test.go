@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/examples/prime/load/loadgen"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/lab"
 )
 

@@ -22,7 +22,7 @@ var chaosBugs = []struct {
 		bug: edit{"internal/volume/replicadata/names.go", "t.DataID+target", "t.ID+target"},
 	}, {
 		name: "a move keeps nothing", check: checkWrites, script: "failover named vm2 force",
-		bug: edit{"internal/volume/volumehost/setaside.go", "case r.Import:", "case true:"},
+		bug: edit{"internal/transfer/volumehost/setaside.go", "case r.Import:", "case true:"},
 	}, {
 		name: "always start-first", check: checkWriter, script: "release ledgers",
 		bug: edit{"orchestrator/handover.go", "updateConfig(s).Order == swarm.UpdateOrderStartFirst", "true"},
@@ -38,7 +38,7 @@ var chaosBugs = []struct {
 			"return false && hasAttemptsLeft(t, slot, func(o *cluster.Task) bool { return o.SpecV"},
 	}, {
 		name: "networks are kept", check: checkRemoves,
-		bug: edit{"agent/docker/internal/engineclient/adapter.go", "return cli.NetworkRemove(ctx, id)", "return nil"},
+		bug: edit{"internal/engine/engineclient/adapter.go", "return cli.NetworkRemove(ctx, id)", "return nil"},
 	}, {
 		// The site's two replicas are on different nodes, so at least one is on a worker.
 		name: "an assigned replacement wins", check: checkKeeps, script: "workers\nfreeze vm2 for=7s\nfreeze vm3 for=7s",

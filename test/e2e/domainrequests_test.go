@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // badResponses updates the only replica of a service, so that no old one is left to compare with.

@@ -21,21 +21,31 @@ import (
 
 const module = "github.com/miniswarm/miniswarm/"
 
-// layers lists the packages from the bottom to the top, as docs/architecture.md does. A package imports only from its
-// own layer and from lower ones. A name also stands for the packages below it, unless they are named themselves.
-var layers = [][]string{
-	{"cluster", "internal/base"},
-	{"scheduler", "orchestrator", "simulate", "internal", "raftstore", "ingress", "agent/docker", "trouble"},
-	{"manager", "agent"},
-	{"node"},
-	{"cmd", "ui", "lab", "examples", "test", "internal/testkit"},
+// order lists the top-level folders and the subsystems from the bottom to the top, as docs/architecture.md does. Each
+// imports only from itself and from those before it.
+var order = []string{
+	"cluster", "internal/base", "trouble",
+	"internal/network", "internal/settings", "internal/api", "internal/stream", "internal/engine",
+	"scheduler", "ingress",
+	"internal/metrics", "internal/service", "internal/volume", "internal/image", "internal/rollout", "internal/https",
+	"internal/load",
+	"orchestrator", "internal/job", "simulate", "internal/admission",
+	"internal/access", "internal/stack", "internal/transfer", "internal/health", "internal/backup", "internal/client",
+	"internal/study",
+	"raftstore", "agent", "manager", "node",
+	"lab", "examples", "ui", "cmd", "internal/testkit", "test",
 }
 
-// forbidden has the imports that the layers would allow: the first of a pair does not import the second.
+// forbidden has the imports that the order would allow: the first of a pair does not import the second.
 var forbidden = [][2]string{
-	{"manager", "agent"}, {"agent", "manager"}, // they talk only through cluster/protocol
-	{"internal", "raftstore"}, // a subsystem gets a snapshot, or an interface with what it needs of the store
-	{"lab", "node"},           // the lab runs the binary, of any release
+	{"manager", "agent"}, // they talk only through cluster/protocol
+	{"lab", "node"},      // the lab runs the binary, of any release
+}
+
+// withoutExtras can be read without any of the extras in README.md, because they depend only on each other.
+var withoutExtras = []string{
+	"scheduler", "raftstore", "ingress",
+	"cluster", "internal/base", "internal/network", "internal/settings", "internal/api", "internal/stream",
 }
 
 // deciders, and all that they import, compute values from values: no I/O, no clock, no goroutines. Of other modules
@@ -66,9 +76,8 @@ var pureImports = []string{
 // importers lists, for each foreign package that must stay behind one of ours, who may import it.
 var importers = map[string][]string{
 	"github.com/docker/docker/client": {
-		"agent/docker", "cmd/miniswarm", "internal/api/daemonclient", "manager/engineapi", "lab", "ui",
-		"internal/image/imagepush", "internal/image/imagebuild", "internal/api/tasklist", "internal/rollout/converge",
-		"internal/stack/deploy",
+		"internal/engine", "cmd/miniswarm", "internal/client", "manager/engineapi", "lab", "ui",
+		"internal/image/imagepush", "internal/api/tasklist",
 	},
 	"github.com/vishvananda/netlink":        {"ingress", "lab"},
 	"golang.zx2c4.com/wireguard/device":     {"ingress"},
@@ -83,8 +92,8 @@ var importers = map[string][]string{
 	"filippo.io/age":                        {"internal/backup/archive"},
 	"github.com/urfave/cli/v2":              {"cmd/miniswarm"},
 	"github.com/docker/cli": {
-		"cmd/miniswarm", "internal/stack/compose", "internal/api/daemonclient", "internal/image/imagepush",
-		"internal/image/imagebuild", "internal/base/screen", "internal/rollout/converge", "internal/stack/deploy",
+		"cmd/miniswarm", "internal/stack/compose", "internal/client", "internal/image/imagepush",
+		"internal/base/screen",
 	},
 }
 
@@ -133,37 +142,58 @@ func inAny(path string, parents []string) bool {
 	return slices.ContainsFunc(parents, func(parent string) bool { return within(path, parent) })
 }
 
-// layerOf returns the index of a package's layer, and the name under which layers has the package.
-func layerOf(path string) (index int, name string) {
-	for i, names := range layers {
-		for _, n := range names {
-			if within(path, n) && len(n) > len(name) {
-				index, name = i, n
-			}
-		}
-	}
-	return index, name
+// rankOf returns the index in order of the folder that contains a package, or -1.
+func rankOf(path string) int {
+	return slices.IndexFunc(order, func(folder string) bool { return within(path, folder) })
 }
 
 func TestImportsGoDown(t *testing.T) {
 	for _, p := range packages(t) {
-		layer, name := layerOf(p.ImportPath)
-		if name == "" {
-			t.Errorf("%s is in no layer: a new package belongs in a subsystem below internal/", p.ImportPath)
+		rank := rankOf(p.ImportPath)
+		if rank < 0 {
+			t.Errorf("%s has no place in the order: a new package belongs in a subsystem below internal/", p.ImportPath)
 			continue
 		}
 		for _, imp := range p.Imports {
-			other, otherName := layerOf(imp)
+			other := rankOf(imp)
 			switch {
-			case !strings.HasPrefix(imp, module) || otherName == name:
-			case otherName == "internal/testkit":
+			case !strings.HasPrefix(imp, module) || other < 0 || other == rank:
+			case order[other] == "internal/testkit":
 				t.Errorf("%s imports %s, which is only for tests", p.ImportPath, imp)
-			case other > layer:
-				t.Errorf("%s imports %s, which is in a higher layer", p.ImportPath, imp)
-			case slices.Contains(forbidden, [2]string{name, otherName}):
-				t.Errorf("%s imports %s: nothing in %s may import %s", p.ImportPath, imp, name, otherName)
+			case other > rank:
+				t.Errorf("%s imports %s, but %s is above %s: move what both need down, or the code that joins them up",
+					p.ImportPath, imp, order[other], order[rank])
+			case slices.Contains(forbidden, [2]string{order[rank], order[other]}):
+				t.Errorf("%s imports %s: nothing in %s may import %s", p.ImportPath, imp, order[rank], order[other])
 			}
 		}
+	}
+}
+
+func TestSchedulerStoreAndMeshImportNoExtra(t *testing.T) {
+	for _, p := range packages(t) {
+		for _, imp := range p.Imports {
+			if inAny(p.ImportPath, withoutExtras) && strings.HasPrefix(imp, module) && !inAny(imp, withoutExtras) {
+				t.Errorf("%s imports %s: it may import only %s", p.ImportPath, imp, strings.Join(withoutExtras, ", "))
+			}
+		}
+	}
+}
+
+func TestArchitectureDrawsTheOrder(t *testing.T) {
+	_, section, _ := strings.Cut(read(t, "docs/architecture.md"), "\n## Packages\n")
+	var drawn []string
+	for _, row := range strings.Split(fencedCode.FindString(section), "\n") {
+		if _, folders, ok := strings.Cut(row, "|"); ok {
+			drawn = append(strings.Fields(strings.ReplaceAll(folders, "<", "")), drawn...)
+		}
+	}
+	var want []string
+	for _, folder := range order {
+		want = append(want, path.Base(folder))
+	}
+	if !slices.Equal(drawn, want) {
+		t.Errorf("docs/architecture.md draws %v, want %v", drawn, want)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 // sentenceReaders has the codes whose patterns each package may match. Only remove entries: a new decision gets a field
 // in cluster/details.go.
 var sentenceReaders = map[string]string{
-	"internal/rollout/converge": "NoBindSource NodeOutOfMemory NonZeroExit OverMemoryLimit Paused PullRefused " +
+	"internal/client/converge": "NoBindSource NodeOutOfMemory NonZeroExit OverMemoryLimit Paused PullRefused " +
 		"ReadyTimeout TaskFailed Unhealthy WaitsForVolume",
 	"cmd/miniswarm/internal/dockercli": "Paused",
 	"internal/admission/explain":       "EngineLost InProgress NodeDown NodeDrained",

@@ -13,10 +13,10 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/rollout/converge"
+	"github.com/miniswarm/miniswarm/internal/client/converge"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/client/deploy"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
-	"github.com/miniswarm/miniswarm/internal/stack/deploy"
 )
 
 // commandLimit ends a command that would wait forever.

@@ -13,10 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/rollout/converge"
+	"github.com/miniswarm/miniswarm/internal/client/converge"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/client/deploy"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
-	"github.com/miniswarm/miniswarm/internal/stack/deploy"
 )
 
 // commands runs the commands of TestRollouts on the only manager.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/stack/deploy"
+	"github.com/miniswarm/miniswarm/internal/client/deploy"
 )
 
 // TestSilenceIsNoUptime silences a worker or its engine between the report that a replica runs and its crash.

@@ -13,7 +13,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/stack/deploy"
+	"github.com/miniswarm/miniswarm/internal/client/deploy"
 )
 
 // This file has the invariants S1 to S6 of docs/decisions/0010.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/stack/deploy"
+	"github.com/miniswarm/miniswarm/internal/client/deploy"
 )
 
 // This file draws the versions and commands of TestStacks.

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/https/restriction"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
 // This file records whether an administrator or a deploy key owns each access restriction (basic auth or IP allowlist)

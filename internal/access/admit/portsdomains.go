@@ -8,8 +8,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/access/grants"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/https/restriction"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 

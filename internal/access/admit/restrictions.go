@@ -9,9 +9,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/https/restriction"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
 // This file keeps a deploy key from weakening the basic auth or IP allowlist that an administrator has set on a domain.

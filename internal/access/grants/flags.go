@@ -8,7 +8,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
 // Flags formats a grant, the permissions of a deploy key or read-only key, as the flags of 'access create'.

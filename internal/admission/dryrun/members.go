@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/service/members"
+	"github.com/miniswarm/miniswarm/internal/rollout/members"
 )
 
 // A replicated store is a group of services, its members, that replicate data among themselves and so are updated one

@@ -6,8 +6,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 // Rollout collects from a snapshot what [outcome.Evaluate] needs to decide whether a service's rollout is progressing,

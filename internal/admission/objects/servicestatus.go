@@ -4,7 +4,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/service/jobs"
+	"github.com/miniswarm/miniswarm/internal/job/jobs"
 )
 
 // ServiceStatus returns the counts that "service ls" shows: running and desired tasks. A global service wants a task on

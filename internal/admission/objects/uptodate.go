@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/service/jobs"
+	"github.com/miniswarm/miniswarm/internal/job/jobs"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/template"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/service/jobs"
+	"github.com/miniswarm/miniswarm/internal/job/jobs"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 

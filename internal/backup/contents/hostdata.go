@@ -12,8 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
-	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
 // This file plans the backup of the hosts' directories and files. Only those that a deployment has listed in the

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // HungReplicas finds the replicas that reverse proxies have ejected. If all of a service's replicas hang, the cause is

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/https/upstream"
+	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
 // This file implements the reverse proxy's retries. A round tries each replica at most once. A held request is waiting

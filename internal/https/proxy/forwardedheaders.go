@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/https/upstream"
+	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
 // This file derives the forwarded headers, such as X-Forwarded-For. It accepts incoming ones only from trusted proxies.

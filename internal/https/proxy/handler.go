@@ -9,7 +9,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/miniswarm/miniswarm/internal/base/subpath"
-	"github.com/miniswarm/miniswarm/internal/https/upstream"
+	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
 // This file is the reverse proxy's entry point for each request. It answers ACME HTTP-01 challenges with the account

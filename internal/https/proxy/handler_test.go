@@ -15,7 +15,7 @@ import (
 	"github.com/pires/go-proxyproto"
 
 	"github.com/miniswarm/miniswarm/internal/base/subpath"
-	"github.com/miniswarm/miniswarm/internal/https/upstream"
+	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
 func TestNamesAndPaths(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"github.com/miniswarm/miniswarm/internal/https/upstream"
 	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
+	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
 // This file wraps the reverse proxy's client connections. It counts them for a graceful shutdown, and reads the

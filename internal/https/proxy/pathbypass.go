@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/internal/base/subpath"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
-	"github.com/miniswarm/miniswarm/internal/https/upstream"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
+	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
 // This file prevents bypassing the basic auth or IP allowlist of one path, such as /admin, with another spelling that

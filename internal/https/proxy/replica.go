@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
-	"github.com/miniswarm/miniswarm/internal/https/upstream"
+	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
 // avoidFor is how long a replica that could not be reached is the last choice.

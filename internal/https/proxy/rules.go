@@ -12,9 +12,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/miniswarm/miniswarm/internal/base/subpath"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/https/htpasswd"
-	"github.com/miniswarm/miniswarm/internal/https/upstream"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
+	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
 // This file applies a domain's rules to a request: redirects, the IP allowlist, basic auth, compression and the

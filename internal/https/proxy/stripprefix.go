@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/https/pathprefix"
-	"github.com/miniswarm/miniswarm/internal/https/upstream"
+	"github.com/miniswarm/miniswarm/internal/network/pathprefix"
+	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
 // This file removes a domain's path from requests. The client's URL is never changed, so each attempt starts from it,

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
 func TestWildcards(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"net/http"
 
-	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
 // ServeProbe handles the leader's request to probe domains, by which it checks whether an update has broken them. It

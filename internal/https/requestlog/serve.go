@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
 // This file serves a node's HTTP access log to the leader, for "domain logs". A mark is an entry with only a time,

@@ -6,9 +6,9 @@ import (
 
 	"github.com/distribution/reference"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/image/imageproxy"
 )
 
@@ -42,7 +42,7 @@ func (r record) isStored() bool {
 // explains reports whether the image has one of its names through this pull. An engine adds the name with the digest
 // to a tag, but no tag to a name with a digest.
 func (r record) explains(name string) bool {
-	pulled, err := reference.ParseDockerRef(docker.EngineName(r.Ref))
+	pulled, err := reference.ParseDockerRef(engineclient.ImageName(r.Ref))
 	has, hasErr := reference.ParseDockerRef(name)
 	if err != nil || hasErr != nil {
 		return false
@@ -67,7 +67,9 @@ type candidate struct {
 
 // choose returns the images that may go, the longest unused first. disowned has the records that no longer count: the
 // image is gone, or somebody else has a name for it too.
-func choose(records []record, images []docker.StoredImage, now time.Time) (candidates []candidate, disowned []record) {
+func choose(
+	records []record, images []engineclient.StoredImage, now time.Time,
+) (candidates []candidate, disowned []record) {
 	byID := map[string][]record{}
 	for _, r := range records {
 		byID[r.ID] = append(byID[r.ID], r)
@@ -107,7 +109,7 @@ func explained(pulls []record, name string) bool {
 	return imageproxy.Temporary(name) || slices.ContainsFunc(pulls, func(r record) bool { return r.explains(name) })
 }
 
-func candidateOf(image docker.StoredImage, pulls []record, now time.Time) candidate {
+func candidateOf(image engineclient.StoredImage, pulls []record, now time.Time) candidate {
 	c := candidate{id: image.ID, refs: []string{image.ID}}
 	for _, name := range image.Names {
 		if explained(pulls, name) {
@@ -133,8 +135,8 @@ func candidateOf(image docker.StoredImage, pulls []record, now time.Time) candid
 
 // sameName reports whether the engine stores the image of a spec under a name.
 func sameName(ref, name string) bool {
-	a, errA := reference.ParseDockerRef(docker.EngineName(ref))
-	b, errB := reference.ParseDockerRef(docker.EngineName(name))
+	a, errA := reference.ParseDockerRef(engineclient.ImageName(ref))
+	b, errB := reference.ParseDockerRef(engineclient.ImageName(name))
 	return errA == nil && errB == nil && a.String() == b.String()
 }
 

@@ -22,10 +22,10 @@ import (
 
 	cerrdefs "github.com/containerd/errdefs"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 const (
@@ -43,8 +43,8 @@ const (
 // Config has the dependencies of a [Cleaner].
 type Config struct {
 	// Engine pulls and finds images by the names in specs.
-	Engine docker.Engine
-	Store  docker.ImageStore
+	Engine engineclient.Engine
+	Store  engineclient.ImageStore
 	// Needed returns those of the images that run in the cluster or can be rolled back to.
 	Needed   func(ctx context.Context, images []string) ([]string, error)
 	StateDir string
@@ -53,7 +53,7 @@ type Config struct {
 
 // Cleaner is an engine that remembers what it pulls. Run removes what is no longer needed of that.
 type Cleaner struct {
-	docker.Engine
+	engineclient.Engine
 	cfg    Config
 	ledger *ledger
 	pulled wakeup.Signal
@@ -66,14 +66,14 @@ func New(cfg Config) *Cleaner {
 		ledger: openLedger(filepath.Join(cfg.StateDir, ledgerName), cfg.Logger)}
 }
 
-// Image implements docker.Engine. The image stays until a task has had the time to create its container.
+// Image implements engineclient.Engine. The image stays until a task has had the time to create its container.
 func (c *Cleaner) Image(ctx context.Context, ref string) (string, error) {
 	id, err := c.ledger.want(ctx, func() (string, error) { return c.Engine.Image(ctx, ref) })
 	c.ledger.touch(time.Now(), func(other string) bool { return other == id })
 	return id, err
 }
 
-// Pull implements docker.Engine.
+// Pull implements engineclient.Engine.
 func (c *Cleaner) Pull(ctx context.Context, ref, auth string, responded func()) error {
 	before, err := c.Engine.Image(ctx, ref)
 	ours := cerrdefs.IsNotFound(err) || err == nil && c.ledger.has(ref, before)
@@ -150,7 +150,7 @@ func (c *Cleaner) clean(ctx context.Context, isShort func() bool) error {
 // removeUnneededNames takes the names of removed services from a stored image that another service needs. Stacks that
 // build the same files share an image, and each adds a name to it.
 func (c *Cleaner) removeUnneededNames(ctx context.Context, records []record) error {
-	name := func(r record) string { return docker.EngineName(r.Ref) } // the ref is needed whenever its digest is
+	name := func(r record) string { return engineclient.ImageName(r.Ref) } // the ref is needed whenever its digest is
 	seen, names := map[string]bool{}, []string(nil)
 	records = slices.DeleteFunc(records, func(r record) bool { return !r.isStored() })
 	for _, r := range records {

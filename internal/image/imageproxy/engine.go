@@ -3,8 +3,8 @@
 // Engines pull from loopback addresses without TLS and without a setting. So while a pull runs, the agent is a
 // read-only registry on 127.0.0.1, with a password that only the engine gets, and passes on what it reads from the
 // managers. Nothing is written to disk on the way, and the engine asks only for the layers that it lacks. 'docker load'
-// would need all layers with the containerd store. Afterwards the image has only the name [docker.EngineName], by which
-// later tasks find it without any manager.
+// would need all layers with the containerd store. Afterwards the image has only the name [engineclient.ImageName], by
+// which later tasks find it without any manager.
 package imageproxy
 
 import (
@@ -15,9 +15,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
@@ -31,8 +31,8 @@ const (
 
 // Engine is an engine whose Image and Pull also work for stored images.
 type Engine struct {
-	docker.Engine
-	store    docker.ImageStore
+	engineclient.Engine
+	store    engineclient.ImageStore
 	registry *registry
 	log      *slog.Logger
 	// damagePause is the first pause after a damaged layer. containerd needs a moment to drop what it has got.
@@ -40,16 +40,16 @@ type Engine struct {
 }
 
 // New returns an engine that reads stored images with blobs. It opens no port yet.
-func New(e docker.Engine, store docker.ImageStore, blobs *blobfetch.Fetcher, log *slog.Logger) *Engine {
+func New(e engineclient.Engine, store engineclient.ImageStore, blobs *blobfetch.Fetcher, log *slog.Logger) *Engine {
 	return &Engine{Engine: e, store: store, registry: newRegistry(blobs), log: log, damagePause: time.Second / 2}
 }
 
-// Image implements docker.Engine.
+// Image implements engineclient.Engine.
 func (e *Engine) Image(ctx context.Context, ref string) (string, error) {
-	return e.Engine.Image(ctx, docker.EngineName(ref))
+	return e.Engine.Image(ctx, engineclient.ImageName(ref))
 }
 
-// Pull implements docker.Engine. The error for a stored image may match the errors of package blobfetch.
+// Pull implements engineclient.Engine. The error for a stored image may match the errors of package blobfetch.
 func (e *Engine) Pull(ctx context.Context, ref, auth string, responded func()) error {
 	name, ours := strings.CutPrefix(ref, cluster.ImageHost+"/")
 	if !ours {
@@ -60,7 +60,7 @@ func (e *Engine) Pull(ctx context.Context, ref, auth string, responded func()) e
 		return fmt.Errorf(
 			"an image stored in the cluster needs its digest; name it as %s, and see 'miniswarm image ls'", name)
 	}
-	err := e.pullUndamaged(ctx, id, docker.EngineName(ref), responded)
+	err := e.pullUndamaged(ctx, id, engineclient.ImageName(ref), responded)
 	if errors.Is(err, blobfetch.ErrMissing) || errors.Is(err, blobfetch.ErrDamaged) {
 		return fmt.Errorf("%w; push the image again with 'miniswarm image push %s'", err, name)
 	}
@@ -76,7 +76,7 @@ func (e *Engine) pullUndamaged(ctx context.Context, id, name string, responded f
 		// The engine shares a layer among pulls, so another pull may have met the damage.
 		count, damage := e.registry.lastDamage()
 		switch {
-		case err == nil || count == before || ctx.Err() != nil || errors.Is(err, docker.ErrUnavailable) ||
+		case err == nil || count == before || ctx.Err() != nil || errors.Is(err, engineclient.ErrUnavailable) ||
 			errors.Is(err, blobfetch.ErrUnreachable):
 			return err
 		case attempt == maxPulls:
@@ -106,7 +106,7 @@ func (e *Engine) pullOnce(ctx context.Context, id, name string, responded func()
 		return e.rename(ctx, source, name)
 	case pulling.Err() != nil:
 		return context.Cause(pulling)
-	case !p.reached.Load() && !errors.Is(err, docker.ErrUnavailable):
+	case !p.reached.Load() && !errors.Is(err, engineclient.ErrUnavailable):
 		return fmt.Errorf("%w; the Docker Engine gets such an image from the miniswarm daemon at 127.0.0.1, "+
 			"so both must run in one network namespace, and no firewall may block loopback", err)
 	case p.zstd.Load():

@@ -6,7 +6,7 @@ package bottleneck
 import (
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // The codes of bottlenecks, which docs/monitoring.md explains. Programs compare them, so they never change.

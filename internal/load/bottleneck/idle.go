@@ -3,7 +3,7 @@ package bottleneck
 import (
 	"fmt"
 
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // This file has the last rules of bottleneck diagnosis, for a service that reaches no resource limit. Each returns a

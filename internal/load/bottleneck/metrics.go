@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // metrics holds a service's samples, averaged over one window. It is the input of the rules in rules.go.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // readPrograms returns the recorded samples by program.

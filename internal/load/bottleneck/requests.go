@@ -3,7 +3,7 @@ package bottleneck
 import (
 	"fmt"
 
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // This file has the rules of bottleneck diagnosis for a service with a domain. They use the reverse proxies' request

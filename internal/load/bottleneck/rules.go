@@ -10,7 +10,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // This file has the rules that diagnose a bottleneck: memory, uneven load, full nodes, CPU throttling, a single thread,

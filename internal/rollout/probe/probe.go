@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
-	"github.com/miniswarm/miniswarm/internal/https/pathprefix"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
+	"github.com/miniswarm/miniswarm/internal/network/pathprefix"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
 // Step moves a task from one state to the next. The states are ordered: NEW, ALLOCATED, PENDING, ASSIGNED, ACCEPTED,

@@ -9,18 +9,18 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
+	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
-	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
 )
 
 const maxRequest = 4 << 20
 
 // Host serves the leader's requests.
 type Host struct {
-	Engine   docker.CopyEngine
+	Engine   engineclient.CopyEngine
 	Replicas *replicastore.Store
 	Records  *Records
 	// ReportRoutes tells the leader at once which subnets the machine uses.
@@ -48,7 +48,7 @@ func serve[Request, Response any](f func(context.Context, Request) (Response, er
 			return
 		}
 		switch response, err := f(r.Context(), req); {
-		case errors.Is(err, docker.ErrUnavailable):
+		case errors.Is(err, engineclient.ErrUnavailable):
 			http.Error(w, err.Error(), http.StatusBadGateway)
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusConflict)

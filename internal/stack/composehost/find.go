@@ -16,11 +16,11 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
+	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
-	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -40,7 +40,7 @@ var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
 // projectOf returns "" unless Compose has created the container.
 func projectOf(c container.Summary) string {
-	if c.Labels[labelOneOff] == "" || c.Labels[docker.LabelTaskID] != "" {
+	if c.Labels[labelOneOff] == "" || c.Labels[engineclient.LabelTaskID] != "" {
 		return ""
 	}
 	return c.Labels[labelProject]
@@ -183,7 +183,7 @@ func (h Host) networksOf(ctx context.Context, project string) (networks []api.Co
 	for _, n := range own {
 		described := api.ComposeNetwork{ID: n.ID, Name: n.Name, Device: n.Options["com.docker.network.bridge.name"]}
 		for _, c := range all {
-			isEndedTask := c.Labels[docker.LabelTaskID] != "" && c.State != container.StateRunning
+			isEndedTask := c.Labels[engineclient.LabelTaskID] != "" && c.State != container.StateRunning
 			if projectOf(c) != project && !isEndedTask && slices.Contains(networkNames(c), n.Name) {
 				described.Guests = append(described.Guests, path.Base(cmp.Or(append(c.Names, c.ID)...)))
 			}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 )
 
@@ -34,10 +34,10 @@ func (h Host) isBridgeInTheWay(ctx context.Context, req takeover.ReturnRequest) 
 	for _, c := range containers {
 		needed = append(needed, networkNames(c)...)
 	}
-	bridges, _ := h.Engine.Networks(ctx, docker.LabelNetworkID, "")
+	bridges, _ := h.Engine.Networks(ctx, engineclient.LabelNetworkID, "")
 	return slices.ContainsFunc(bridges, func(n network.Inspect) bool {
 		// After "docker compose down", no container names the project's networks.
 		isNeeded := slices.Contains(needed, n.Name) || strings.HasPrefix(n.Name, req.Stack+"_")
-		return isNeeded && !slices.Contains(req.NetworkIDs, n.Labels[docker.LabelNetworkID])
+		return isNeeded && !slices.Contains(req.NetworkIDs, n.Labels[engineclient.LabelNetworkID])
 	})
 }

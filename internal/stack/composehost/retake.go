@@ -11,8 +11,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 )
@@ -83,7 +83,7 @@ func (h Host) BeforeTask(ctx context.Context, stack string, task container.Inspe
 			}
 		}
 		isReplaced := func(key string) bool {
-			return task.Config.Labels[docker.LabelServiceName] == compose.ServiceName(stack, key)
+			return task.Config.Labels[engineclient.LabelServiceName] == compose.ServiceName(stack, key)
 		}
 		if err := h.fencePredecessors(ctx, r.Project, isReplaced, task); err != nil {
 			return err

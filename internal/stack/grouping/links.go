@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/subpath"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
-	"github.com/miniswarm/miniswarm/internal/service/members"
+	"github.com/miniswarm/miniswarm/internal/rollout/members"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
-	"github.com/miniswarm/miniswarm/internal/rollout/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
+	"github.com/miniswarm/miniswarm/internal/stack/domaincheck"
 )
 
 // This file applies domain checks to a release: it fails if a domain responds with a worse HTTP status than expected.

@@ -6,8 +6,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/rollout/members"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
-	"github.com/miniswarm/miniswarm/internal/service/members"
 )
 
 // This file makes a stack's rollback follow depends_on. The first step changes only the services that wait for no

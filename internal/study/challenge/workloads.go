@@ -11,8 +11,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
-	"github.com/miniswarm/miniswarm/internal/study/queueing"
-	"github.com/miniswarm/miniswarm/internal/study/simload"
+	"github.com/miniswarm/miniswarm/internal/load/queueing"
+	"github.com/miniswarm/miniswarm/internal/load/simload"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

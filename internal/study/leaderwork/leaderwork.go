@@ -8,8 +8,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/internal/service/jobstarter"
-	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
+	"github.com/miniswarm/miniswarm/internal/job/jobstarter"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumetransfer"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/simulate"
 )

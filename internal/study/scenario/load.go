@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/load/queueing"
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
-	"github.com/miniswarm/miniswarm/internal/study/queueing"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

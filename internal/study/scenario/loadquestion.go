@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/load/bottleneck"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/load/simload"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/internal/study/simload"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
-	"github.com/miniswarm/miniswarm/internal/study/simload"
+	"github.com/miniswarm/miniswarm/internal/load/simload"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/load/bottleneck"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
-	"github.com/miniswarm/miniswarm/internal/study/queueing"
+	"github.com/miniswarm/miniswarm/internal/load/queueing"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

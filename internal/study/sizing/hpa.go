@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 

@@ -13,10 +13,10 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/load/queueing"
+	"github.com/miniswarm/miniswarm/internal/load/simload"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/internal/study/queueing"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
-	"github.com/miniswarm/miniswarm/internal/study/simload"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
 // This file keeps tasks away from volumes that are being moved, or were. During the hold, the last part of a move, no

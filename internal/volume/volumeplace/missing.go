@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
 // This file handles missing volumes, which a node once had and no longer reports. A task waits if a copy can restore

@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
-	"github.com/miniswarm/miniswarm/internal/service/members"
+	"github.com/miniswarm/miniswarm/internal/rollout/members"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/scheduler"

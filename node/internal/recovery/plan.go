@@ -27,7 +27,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
-	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumetransfer"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"

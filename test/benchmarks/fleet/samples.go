@@ -9,7 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	used "github.com/miniswarm/miniswarm/internal/load/usage"
+	used "github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // sendSamples reports the use of the node and its running tasks as often as the leader asks.

@@ -9,9 +9,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
-// labelLocalNode takes the place of [LabelNetworkNode] on local networks, so that the data plane leaves them alone.
+// labelLocalNode takes the place of [engineclient.LabelNetworkNode], so that the data plane ignores local networks.
 const labelLocalNode = "miniswarm.local.node.id"
 
 // IsLocal reports whether a network is a bridge network with the scope swarm. Each node has its own copy, which
@@ -33,7 +34,7 @@ func MakeLocal(ctx context.Context, ns *Networks, n swarm.Network) (name string,
 		return "", fmt.Errorf("cannot look up network %s in this node's Docker Engine: %w", n.Spec.Name, err)
 	}
 	for _, have := range list {
-		if have.Labels[LabelNetworkID] == n.ID {
+		if have.Labels[engineclient.LabelNetworkID] == n.ID {
 			return have.Name, nil
 		}
 	}
@@ -41,7 +42,9 @@ func MakeLocal(ctx context.Context, ns *Networks, n swarm.Network) (name string,
 		Driver:   network.NetworkBridge,
 		Internal: n.Spec.Internal,
 		Options:  n.Spec.DriverConfiguration.Options,
-		Labels:   map[string]string{labelLocalNode: ns.nodeID, LabelNetworkID: n.ID, LabelNetworkName: n.Spec.Name},
+		Labels: map[string]string{
+			labelLocalNode: ns.nodeID, engineclient.LabelNetworkID: n.ID, engineclient.LabelNetworkName: n.Spec.Name,
+		},
 	}
 	if ipam := n.Spec.IPAMOptions; ipam != nil {
 		want.IPAM = &network.IPAM{Driver: "default"}
@@ -70,7 +73,7 @@ func (ns *Networks) PruneLocal(ctx context.Context) error {
 	defer unlock()
 	var errs []error
 	for _, n := range list {
-		if needed := ns.needed.Load(); needed != nil && (*needed)(n.Labels[LabelNetworkID]) {
+		if needed := ns.needed.Load(); needed != nil && (*needed)(n.Labels[engineclient.LabelNetworkID]) {
 			continue
 		}
 		if err := ns.engine.RemoveNetwork(ctx, n.ID); err != nil {

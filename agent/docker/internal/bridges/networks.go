@@ -16,8 +16,8 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/network"
 
-	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
@@ -80,7 +80,7 @@ func (ns *Networks) lock(ctx context.Context) (unlock func(), err error) {
 func (ns *Networks) List(ctx context.Context) ([]ingress.BridgeNetwork, error) {
 	ctx, cancel := context.WithTimeout(ctx, networkLimit)
 	defer cancel()
-	list, err := ns.engine.Networks(ctx, LabelNetworkNode, ns.nodeID)
+	list, err := ns.engine.Networks(ctx, engineclient.LabelNetworkNode, ns.nodeID)
 	if err != nil {
 		return nil, err // the caller names the operation
 	}
@@ -150,7 +150,7 @@ func (ns *Networks) Make(ctx context.Context, b ingress.BridgeNetwork) (name str
 }
 
 func (ns *Networks) makeLocked(ctx context.Context, b ingress.BridgeNetwork) (name string, err error) {
-	list, err := ns.engine.Networks(ctx, LabelNetworkNode, "")
+	list, err := ns.engine.Networks(ctx, engineclient.LabelNetworkNode, "")
 	if err != nil {
 		return "", fmt.Errorf("cannot look up network %s in this node's Docker Engine: %w", b.Name, err)
 	}
@@ -199,7 +199,7 @@ func (ns *Networks) create(ctx context.Context, b ingress.BridgeNetwork, want ne
 		if err == nil {
 			return name, nil
 		}
-		list, listErr := ns.engine.Networks(ctx, LabelNetworkID, b.ID)
+		list, listErr := ns.engine.Networks(ctx, engineclient.LabelNetworkID, b.ID)
 		if listErr != nil {
 			return "", fmt.Errorf("%w; looking it up failed too: %w", createNetworkError(name, err), listErr)
 		}
@@ -264,13 +264,13 @@ func (ns *Networks) Keep(ctx context.Context, keep func(networkID string) bool) 
 		return err
 	}
 	defer unlock()
-	list, err := ns.engine.Networks(ctx, LabelNetworkNode, ns.nodeID)
+	list, err := ns.engine.Networks(ctx, engineclient.LabelNetworkNode, ns.nodeID)
 	if err != nil {
 		return fmt.Errorf("list Docker Engine's networks: %w", err)
 	}
 	var errs []error
 	for _, n := range list {
-		if keep(n.Labels[LabelNetworkID]) {
+		if keep(n.Labels[engineclient.LabelNetworkID]) {
 			continue
 		}
 		if err := ns.engine.RemoveNetwork(ctx, n.ID); cerrdefs.IsPermissionDenied(err) {

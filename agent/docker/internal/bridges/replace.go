@@ -10,8 +10,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/network"
 
-	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // On each node, a cluster network is a bridge network in Docker Engine. Before one is created, this file decides for
@@ -24,7 +24,7 @@ func (ns *Networks) reuseOrRemove(
 	have network.Inspect,
 	want ingress.BridgeNetwork,
 ) (string, error) {
-	was, owner := bridgeOf(have), have.Labels[LabelNetworkNode]
+	was, owner := bridgeOf(have), have.Labels[engineclient.LabelNetworkNode]
 	overlapsIPv4 := want.Subnet.IsValid() && was.Subnet.Overlaps(want.Subnet)
 	overlaps := overlapsIPv4 || was.Subnet6.Overlaps(want.Subnet6)
 	var reason string

@@ -10,18 +10,12 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
 // On each node, a cluster (overlay) network is a bridge network in Docker Engine, which the data plane connects to the
 // other nodes. This file converts between the two descriptions.
-
-// Labels of the engine's networks that belong to networks of the cluster.
-const (
-	LabelNetworkNode = "miniswarm.node.id"
-	LabelNetworkID   = "miniswarm.network.id"
-	LabelNetworkName = "miniswarm.network.name"
-)
 
 const (
 	optionBridgeName = "com.docker.network.bridge.name"
@@ -84,8 +78,10 @@ func networkOptions(b ingress.BridgeNetwork, nodeID, engineVersion string) netwo
 	o := network.CreateOptions{
 		Driver:   network.NetworkBridge,
 		Internal: b.Internal,
-		Labels:   map[string]string{LabelNetworkNode: nodeID, LabelNetworkID: b.ID, LabelNetworkName: b.Name},
-		Options:  b.DriverOptions(engineVersion),
+		Labels: map[string]string{
+			engineclient.LabelNetworkNode: nodeID, engineclient.LabelNetworkID: b.ID, engineclient.LabelNetworkName: b.Name,
+		},
+		Options: b.DriverOptions(engineVersion),
 	}
 	if b.Bridge == "" {
 		delete(o.Options, optionBridgeName)
@@ -106,8 +102,8 @@ func networkOptions(b ingress.BridgeNetwork, nodeID, engineVersion string) netwo
 // bridgeOf returns the bridge network that an engine's network was created for.
 func bridgeOf(n network.Inspect) ingress.BridgeNetwork {
 	b := ingress.BridgeNetwork{
-		ID:       n.Labels[LabelNetworkID],
-		Name:     n.Labels[LabelNetworkName],
+		ID:       n.Labels[engineclient.LabelNetworkID],
+		Name:     n.Labels[engineclient.LabelNetworkName],
 		Bridge:   n.Options[optionBridgeName],
 		Internal: n.Internal,
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
-	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/backup/backuplock"
 	"github.com/miniswarm/miniswarm/internal/base/timetext"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 const flagIfOlderThan = "if-older-than"

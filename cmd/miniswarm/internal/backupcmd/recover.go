@@ -21,7 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/fullbackup"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 

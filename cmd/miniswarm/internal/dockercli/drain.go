@@ -16,10 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/volume"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
-	"github.com/miniswarm/miniswarm/internal/rollout/converge"
+	"github.com/miniswarm/miniswarm/internal/client/converge"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 // This file adds the flags of "node update" that help with draining a node for maintenance.

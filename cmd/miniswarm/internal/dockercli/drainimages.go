@@ -13,8 +13,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 // pullNoticeDelay is how long a drain waits for images before it says so.

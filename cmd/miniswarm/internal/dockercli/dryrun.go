@@ -12,7 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 // This file implements --dry-run. Docker's command runs as usual with its output muted, but its API client

@@ -15,8 +15,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 // Docker's exec leaves its command running when the client is interrupted. "service exec" forwards the signal instead.

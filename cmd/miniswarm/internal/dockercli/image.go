@@ -5,7 +5,7 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/internal/image/imagebuild"
+	"github.com/miniswarm/miniswarm/internal/client/imagebuild"
 )
 
 // imageCLI is the environment of the subcommands of "image".

@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
-	"github.com/miniswarm/miniswarm/internal/image/imagebuild"
+	"github.com/miniswarm/miniswarm/internal/client/imagebuild"
 )
 
 const imageFormat = "table {{.Name}}\t{{.ID}}\t{{.Platforms}}\t{{.Size}}\t{{.PushedSince}}\t{{.Copies}}\t{{.UsedBy}}"

@@ -6,7 +6,7 @@ import (
 	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/internal/image/imagebuild"
+	"github.com/miniswarm/miniswarm/internal/client/imagebuild"
 )
 
 func newImagePushCommand(dc imageCLI) *cobra.Command {

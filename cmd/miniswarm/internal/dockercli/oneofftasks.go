@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
-	"github.com/miniswarm/miniswarm/internal/rollout/converge"
+	"github.com/miniswarm/miniswarm/internal/client/converge"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 // A one-off task runs a single command with a service's spec ("service run"), and is not one of its replicas. This file

@@ -16,8 +16,8 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/rollout/converge"
+	"github.com/miniswarm/miniswarm/internal/client/converge"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 // recordingCLI is the environment of Docker's commands. Its client records what they write.

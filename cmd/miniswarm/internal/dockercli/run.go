@@ -19,10 +19,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
-	"github.com/miniswarm/miniswarm/internal/rollout/converge"
-	"github.com/miniswarm/miniswarm/internal/stack/deploy"
+	"github.com/miniswarm/miniswarm/internal/client/converge"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/client/deploy"
 )
 
 // ExitUsage is Docker's exit code for a command line that makes no sense.

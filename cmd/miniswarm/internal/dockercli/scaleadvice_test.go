@@ -16,7 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 // serveBottlenecks serves services of two replicas, each named after its bottleneck. The service auto has autoscaling.

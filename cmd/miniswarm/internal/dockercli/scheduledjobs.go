@@ -16,7 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
-	"github.com/miniswarm/miniswarm/internal/rollout/converge"
+	"github.com/miniswarm/miniswarm/internal/client/converge"
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 )
 

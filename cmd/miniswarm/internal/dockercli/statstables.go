@@ -13,7 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/load/bottleneck"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

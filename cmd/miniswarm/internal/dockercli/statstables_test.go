@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/screen"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
 func TestStatsTellUnknownFromZero(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/rollout/converge"
+	"github.com/miniswarm/miniswarm/internal/client/converge"
 )
 
 // Rewrite returns an error as a person should read it. The daemon words its errors exactly as Docker does, because

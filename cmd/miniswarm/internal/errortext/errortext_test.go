@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/internal/rollout/converge"
+	"github.com/miniswarm/miniswarm/internal/client/converge"
 )
 
 func TestNextSteps(t *testing.T) {

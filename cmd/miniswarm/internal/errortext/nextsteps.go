@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/rollout/converge"
+	"github.com/miniswarm/miniswarm/internal/client/converge"
 )
 
 // This file adds hints ("next steps") to error messages. Most come from package apierror, which has advice for each

@@ -9,8 +9,8 @@ import (
 	"strconv"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 // This file downloads the blobs of the images stored in the cluster, such as their layers, into a full backup.

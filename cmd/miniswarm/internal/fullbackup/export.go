@@ -11,9 +11,9 @@ import (
 	"sync"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
-	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 )
 
 // This file exports volumes from several nodes as of one point in time. Each export stops after every stage (a

@@ -5,9 +5,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/backup/contents"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 // findFacts asks the nodes for what the state does not say. Without a response, the plan assumes that a path has data.

@@ -28,8 +28,8 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
-	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
-	"github.com/miniswarm/miniswarm/internal/volume/volumehost"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumehost"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 

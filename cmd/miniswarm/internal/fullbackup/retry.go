@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 )
 
 // This file lets a full backup (a run) survive a leader change, by retrying its requests and its volume exports.

@@ -14,8 +14,8 @@ import (
 	"github.com/docker/cli/cli/command"
 
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
+	"github.com/miniswarm/miniswarm/internal/client/deploy"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
-	"github.com/miniswarm/miniswarm/internal/stack/deploy"
 )
 
 // CLI is the environment of the commands.

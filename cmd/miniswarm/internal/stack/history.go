@@ -14,10 +14,10 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
-	"github.com/miniswarm/miniswarm/internal/image/imagebuild"
-	"github.com/miniswarm/miniswarm/internal/stack/deploy"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/client/deploy"
+	"github.com/miniswarm/miniswarm/internal/client/imagebuild"
 )
 
 // A release is one deployment or rollback of a stack. A withheld edit is a change to a project's files that was not

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/internal/stack/deploy"
+	"github.com/miniswarm/miniswarm/internal/client/deploy"
 )
 
 // RollbackCommand returns "stack rollback". The caller adds --dry-run.

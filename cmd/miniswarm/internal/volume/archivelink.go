@@ -9,10 +9,10 @@ import (
 	"github.com/docker/cli/cli/streams"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
-	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 )
 
 // This file has what "volume export" and "volume import" share. A link is the connection to the daemon that carries the

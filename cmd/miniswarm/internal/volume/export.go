@@ -19,7 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
-	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 )
 
 type exportOptions struct {

@@ -16,12 +16,12 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
-	"github.com/miniswarm/miniswarm/internal/rollout/converge"
+	"github.com/miniswarm/miniswarm/internal/client/converge"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 // This file waits for the transfers of "volume move" and "volume copy", which the leader runs, and prints their

@@ -1,0 +1,93 @@
+package converge
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
+	"github.com/miniswarm/miniswarm/internal/rollout/members"
+)
+
+func TestLongWaitNamesItsDeadlineAndTheWayBack(t *testing.T) {
+	unreachable := withError(runsAfter(0), 7, "closed")
+	held := edited(unreachable, func(svc *swarm.Service, t *swarm.Task) {
+		svc.PreviousSpec, svc.UpdateStatus = &swarm.ServiceSpec{}, &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
+		t.Status.State = swarm.TaskStateStarting
+	})
+	for name, c := range map[string]struct {
+		timeline timeline
+		limit    time.Duration
+		want     string
+	}{
+		"quick":     {timeline: runsAfter(20 * time.Second)},
+		"slow pull": {runsAfter(time.Hour), 0, `no fixed deadline: web.1 is preparing\n.*no previous version`},
+		"new":       {unreachable, 0, `up to 4m30s .*web.1 is running: closed\n.*hello.*\n.*no previous version`},
+		"update":    {held, time.Hour, `up to 4m30s .*web.1 is starting: closed\n.*hello.*\n.*service rollback web'`},
+		"--timeout": {held, time.Minute, `up to 30s `},
+	} {
+		for command, wait := range commands {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, interrupt := context.WithCancel(t.Context())
+				defer time.AfterFunc(50*time.Second, interrupt).Stop()
+				if c.limit != 0 {
+					var cancel func()
+					ctx, cancel = context.WithTimeout(ctx, c.limit)
+					defer cancel()
+				}
+				r, _, out := startRollout(t, map[string]timeline{"web": c.timeline})
+				_ = wait(ctx, r)
+				got, notices := out.String(), min(len(c.want), 1)
+				if !regexp.MustCompile(c.want).MatchString(got) || strings.Count(got, stillWaiting) != notices {
+					t.Errorf("%s, %s:\n%s", command, name, got)
+				}
+			})
+		}
+	}
+}
+
+func TestLongWaitQuotesAnErrorOnlyForAProblem(t *testing.T) {
+	for problem, want := range map[string]string{"": "loading", "closed": "Fatal: bind"} {
+		output := []string{"hello", "Fatal: bind", "loading", OutputPrefix + gap}
+		if got := keyLine(output, swarm.Task{Status: swarm.TaskStatus{Err: problem}}); got != want {
+			t.Errorf("with the problem %q: got %q, want %q", problem, got, want)
+		}
+	}
+}
+
+func TestServicesShareTheirHints(t *testing.T) {
+	late := withError(paused, 0, statuscode.ReadyTimeout.Text("5m", "closed")+members.Detected)
+	synctest.Test(t, func(t *testing.T) {
+		r, _, _ := startRollout(t, map[string]timeline{"a": late, "b": late})
+		r.Add(written("a"))
+		r.Add(written("b"))
+		got := fmt.Sprint(r.Wait(t.Context()))
+		for _, hint := range []string{"miniswarm.store", "start-first", "needs more time", "--force a", "--force b"} {
+			if strings.Count(got, hint) != 1 {
+				t.Errorf("want %q once:\n%s", hint, got)
+			}
+		}
+	})
+}
+
+func TestReleaseOmitsHintsThatLeadAway(t *testing.T) {
+	for hint, message := range map[string]string{
+		"service ps":     statuscode.MemberFailed.Text("db1"),
+		"update --force": statuscode.ReadyTimeout.Text("5m", "closed"),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, _, _ := startRollout(t, map[string]timeline{"a": withError(paused, 0, message)})
+			r.w.OfRelease = true
+			r.Add(written("a"))
+			if got := fmt.Sprint(r.Wait(t.Context())); !strings.Contains(got, message) || strings.Contains(got, hint) {
+				t.Errorf("want no %q:\n%s", hint, got)
+			}
+		})
+	}
+}
