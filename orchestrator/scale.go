@@ -80,7 +80,7 @@ func scaleDown(tx *draft, s *service, want int) {
 type spreadSlot struct {
 	num       int
 	running   bool
-	preferred bool
+	preferred bool   // false in Swarm, see extrasPrefer
 	node      string // the node of the running task, or else of a wanted one
 	copies    int    // slots before this one on the same node
 }

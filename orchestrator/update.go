@@ -66,8 +66,8 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 	if failed {
 		return
 	}
-	// Unlike in Swarm, no other replica stops until the retries have run for Monitor. If no health check, port or
-	// domain shows that the service works, the first new task that runs must last that long too.
+	// Unlike in Swarm, no worker takes a further running replica until the retries have run for Monitor. If no health
+	// check, port or domain shows that the service works, the first new task that runs must last that long too.
 	retries := findOpenRetries(tx, s, config)
 	stopDue(tx, s, retries, config.Parallelism) // the old tasks of stop-first whose new tasks are READY
 
@@ -182,6 +182,8 @@ func updateSlot(tx *draft, s *service, num int) *cluster.Task {
 	if s.unstored.Has(num) && !mayOverlap {
 		return nil
 	}
+	// t gets its node later in the pass. The ranking then leaves out all old tasks that workers are replacing, although
+	// they still run (schedulereplacement.go), so t often gets the node that its predecessor is about to leave.
 	t := tx.newTask(s, num)
 	t.Replaces = tasks[0].ID
 	tx.recordFor(Update, s, t.ID, "created to replace an older task, because the service was updated")
@@ -205,7 +207,7 @@ func updateSlot(tx *draft, s *service, num int) *cluster.Task {
 		}
 	}
 	s.outdated.Put(num, false)
-	s.steady.Put(num, false)
+	s.steady.Put(num, false) // its reports are no longer routine, and must mark it
 	s.idle.Put(num, false)
 	s.replacing.Put(num, true) // the slot occupies a worker
 	s.dirty[num] = struct{}{}

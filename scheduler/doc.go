@@ -8,6 +8,7 @@
 //   - A candidate is a node that passes all filters. It is full when it would fail one for a further task.
 //   - Placement preferences, such as spread=node.labels.zone, arrange the nodes in a tree. A branch has the nodes with
 //     one value of a label, and a leaf is a branch at the last level. Without preferences, all nodes are in one leaf.
+//   - A task is active while it is assigned to a node and meant to run there. Only active tasks rank a node.
 //   - To book a task is to count it on its node before it is stored.
 //
 // # How a group is placed

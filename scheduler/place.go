@@ -26,7 +26,7 @@ type Placement struct {
 
 // Result is the result of [Accounts.Place].
 type Result struct {
-	// Placements are nodes for tasks of the group, in any order. There are fewer than the group has tasks if the
+	// Placements are nodes for tasks of the group, in the order of their choice. There are fewer than tasks if the
 	// remaining tasks fit nowhere.
 	Placements []Placement
 	// Explanation is Swarm's text for the tasks that fit nowhere, for Status.Err: "no suitable node (...)". It is empty
