@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 // These rules decide whether a version of a service has ever worked. The usual evidence is a task that has outlived the
@@ -60,6 +61,7 @@ func NeverWorked(snap *cluster.Snapshot, s *cluster.Service, now time.Time) bool
 // hasWorked reports whether a task shows that its spec works: it is [Done], or has outlived the monitor period.
 func hasWorked(snap *cluster.Snapshot, t *cluster.Task, monitor time.Duration, now time.Time) bool {
 	runsOn := t.Running() && wallclock.Age(statusTime(t), now) > monitor
-	ranOn := cluster.Terminal(t.Status.State) && uptime(t, snap.Task(t.Replaces)) > monitor
+	old := ifStoppedFor(snap.Task(t.Replaces), t)
+	ranOn := cluster.Terminal(t.Status.State) && outcome.Outlived(t, old, monitor)
 	return Done(t) || runsOn || ranOn
 }

@@ -140,8 +140,8 @@ func (x *pass) removeServiceTasks(s *service) {
 	}
 }
 
-// place assigns nodes and addresses to the tasks that have none: the tasks created in this pass, and pending tasks after
-// a change that may help them: of a node, of their service, or one that frees resources. That also renews their reason.
+// place assigns nodes and addresses to the tasks that have none: the tasks created in this pass, and pending tasks
+// after a change of a node, of their service, or one that frees resources. That also renews the reason that they show.
 func (x *pass) place() {
 	if x.retryScheduling || x.allocator.retryAllocation {
 		for s := range x.pendingServices {

@@ -43,22 +43,23 @@ func earlyExit(tx *draft, sl *slot, t *cluster.Task) outcome.Exit {
 	if !endedByItself(t) {
 		return outcome.NoExit
 	}
-	rule, ran := crashRule(tx, sl.service), uptime(t, tx.task(t.Replaces))
-	if ran > rule.Monitor {
+	rule, old := crashRule(tx, sl.service), ifStoppedFor(tx.task(t.Replaces), t)
+	if outcome.Outlived(t, old, rule.Monitor) {
 		return outcome.NoExit
 	}
-	if exit := rule.Exit(t, ran); exit != outcome.ByDesign || !usedToKeepRunning(tx, sl, t) {
-		return exit
+	exit := rule.Exit(t, outcome.Uptime(t, old))
+	if exit == outcome.ByDesign && usedToKeepRunning(tx, sl, t) {
+		return outcome.Crash
 	}
-	return outcome.Crash
+	return exit
 }
 
-// uptime returns how long a task that has ended was running. old is the task that it replaces, or nil.
-func uptime(t, old *cluster.Task) time.Duration {
+// ifStoppedFor returns old if it was stopped for t, and otherwise nil.
+func ifStoppedFor(old, t *cluster.Task) *cluster.Task {
 	if old == nil || !stoppedFor(old, t) {
-		return outcome.Uptime(t, nil)
+		return nil
 	}
-	return outcome.Uptime(t, old)
+	return old
 }
 
 // usedToKeepRunning reports whether the previous version never exited, although it had the same restart delay. If so,

@@ -2,7 +2,6 @@ package orchestrator
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -19,24 +18,19 @@ type crashCase struct {
 }
 
 func (c crashCase) play(s *sim) swarm.UpdateState {
-	do := func(line string) {
-		if _, err := s.command(strings.Fields(line)); err != nil {
-			s.t.Fatalf("%s: %v", line, err)
-		}
-	}
-	do("node add n1 n2")
-	do("service web replicas=3 delay=30s order=" + c.order)
+	s.do("node add n1 n2")
+	s.do("service web replicas=3 delay=30s order=%s", c.order)
 	s.run(time.Minute)
 	s.pulling = map[string]bool{"web": c.slowStep == swarm.TaskStatePreparing}
 	s.frozen["app:2"] = c.slowStep == swarm.TaskStateStarting
-	do("service web image=app:2")
+	s.do("service web image=app:2")
 	s.run(20 * time.Second)
 	s.pulling, s.frozen["app:2"] = nil, false
 	s.run(c.uptime)
 	if c.newLeader {
-		do("leader")
+		s.do("leader")
 	}
-	do("fail web.1")
+	s.do("fail web.1")
 	s.run(10 * time.Minute)
 	return updateState(s.state.Snapshot().Service("web"))
 }
@@ -63,15 +57,42 @@ func TestTheMonitorPeriodBeginsWhenATaskRuns(t *testing.T) {
 	}
 }
 
-// Without RunningSince, the end of the replaced task shows when a pull was over.
-func TestASlowPullIsNoUptimeBesideAnOlderManager(t *testing.T) {
+// Without RunningSince, a crash counts unless the task has outlived the monitor period by more than any usual start.
+func TestASlowStartIsNoUptimeBesideAnOlderManager(t *testing.T) {
 	for _, order := range []string{swarm.UpdateOrderStopFirst, swarm.UpdateOrderStartFirst} {
-		for uptime, want := range crashOutcomes {
-			s, c := newSim(t), crashCase{order, swarm.TaskStatePreparing, uptime, true}
-			s.olderManager = true
-			if got := c.play(s); got != want {
-				t.Errorf("%+v: the update is %s, want %s", c, got, want)
+		for _, slowStep := range []swarm.TaskState{swarm.TaskStatePreparing, swarm.TaskStateStarting} {
+			for uptime, want := range map[time.Duration]swarm.UpdateState{
+				2 * time.Second:  swarm.UpdateStatePaused,
+				70 * time.Second: swarm.UpdateStateCompleted,
+			} {
+				s, c := newSim(t), crashCase{order, slowStep, uptime, true}
+				s.olderManager = true
+				if got := c.play(s); got != want {
+					t.Errorf("%+v: the update is %s, want %s", c, got, want)
+				}
 			}
+		}
+	}
+}
+
+// A version that has worked becomes the target of the next rollback.
+func TestASlowStartDoesNotShowThatAVersionWorks(t *testing.T) {
+	for _, olderManager := range []bool{false, true} {
+		s := newSim(t)
+		s.olderManager = olderManager
+		s.do("node add n1")
+		s.do("service web replicas=1")
+		s.run(time.Minute)
+		s.frozen["app:2"] = true
+		s.do("service web image=app:2")
+		s.run(20 * time.Second)
+		s.frozen["app:2"] = false
+		s.run(time.Second)
+		s.do("fail web.1")
+		s.run(time.Second)
+		snap := s.state.Snapshot()
+		if !NeverWorked(snap, snap.Service("web"), s.now) {
+			t.Errorf("beside an older manager (%t), a replica that ran for a second has worked", olderManager)
 		}
 	}
 }

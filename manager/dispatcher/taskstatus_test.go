@@ -62,7 +62,7 @@ func TestTheStartOfAnUpdatesTaskIsStored(t *testing.T) {
 	}{
 		"it runs":                    {updating, 9, []swarm.TaskState{starting, running, running, failed}, 1},
 		"its end hides that it ran":  {updating, 9, []swarm.TaskState{starting, failed}, 1},
-		"it completes while waiting": {updating, 9, []swarm.TaskState{starting, complete}, 0},
+		"it completes while waiting": {updating, 9, []swarm.TaskState{starting, complete}, never},
 		"it is still starting":       {updating, 9, []swarm.TaskState{starting}, never},
 		"a paused update":            {swarm.UpdateStatePaused, 9, []swarm.TaskState{running}, 0},
 		"no update":                  {swarm.UpdateStateCompleted, 9, []swarm.TaskState{running}, never},

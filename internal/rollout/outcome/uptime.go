@@ -24,8 +24,8 @@ func RunningSince(snap *cluster.Snapshot, t *cluster.Task, report swarm.TaskStat
 	switch {
 	case !inUpdate:
 		return time.Time{}
-	case report.State == swarm.TaskStateComplete && IsStarting(t.Task):
-		return t.Status.Timestamp // a worker can finish its round while its node still waits for a port
+	case report.State == swarm.TaskStateComplete:
+		return time.Time{} // the start is unknown: a worker can do its round while its node still waits for a port
 	}
 	// If this is the task's end, it has never run, or the end has replaced a RUNNING report that was not sent yet.
 	return report.Timestamp
@@ -37,6 +37,18 @@ func Uptime(t, replaced *cluster.Task) time.Duration {
 		return guessUptime(t, replaced)
 	}
 	return max(t.Status.Timestamp.Sub(t.RunningSince), 0)
+}
+
+// startAllowance is how much of a guessed uptime may have gone into pulling and starting.
+const startAllowance = time.Minute
+
+// Outlived reports whether a task that has ended was running for longer than a period. If in doubt, only a clean exit
+// was: to pause an update needlessly does less harm than to replace every replica with a version that crashes.
+func Outlived(t, replaced *cluster.Task, period time.Duration) bool {
+	if t.RunningSince.IsZero() && t.Status.State != swarm.TaskStateComplete {
+		period += startAllowance
+	}
+	return Uptime(t, replaced) > period
 }
 
 // guessUptime stands in for RunningSince where that is not stored: beside older managers, and outside of updates. It
