@@ -1,9 +1,11 @@
 package recovery
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -32,5 +34,24 @@ func TestPlanningLeavesARenewalAlone(t *testing.T) {
 	}
 	if m.Credentials.Current() != inUse {
 		t.Error("the credentials in use were replaced")
+	}
+}
+
+// A backup brings its own root CA, so the dates of the one on disk do not matter then.
+func TestAClockThatIsBehindStopsOnlyARecoveryFromDisk(t *testing.T) {
+	ca, err := identity.NewCA(identity.CAConfig{})
+	must(t, err)
+	m := newMachine(t, t.TempDir())
+	id := identity.Identity{NodeID: "n1", ClusterID: "c1", Role: identity.Manager}
+	_, err = identity.Bootstrap(ca, m.Credentials, id, 0)
+	must(t, err)
+	m.Credentials, err = identity.NewStore(identity.StoreConfig{
+		Dir: m.StateDir, Sealer: m.Keys, AllowExpired: true, Now: func() time.Time { return time.Unix(0, 0) },
+	})
+	must(t, err)
+	for fromBackup, want := range map[bool]error{false: identity.ErrClockBehind, true: nil} {
+		if _, err := m.readLocalState(backup.RecoverRequest{}, fromBackup); !errors.Is(err, want) {
+			t.Errorf("from a backup (%t): %v, want %v", fromBackup, err, want)
+		}
 	}
 }
