@@ -240,7 +240,7 @@ type Task struct {
 	Replaces string
 	// AppliedAt is when the latest status report was stored, by the leader's clock.
 	AppliedAt time.Time
-	// RunningSince is when the task began to run, by its node's clock like Status.Timestamp. A task that ends without
+	// RunningSince is when the task began to run, by its node's clock like Status.Timestamp. A task that fails without
 	// having reported RUNNING has it too. It is stored only during an update, if all managers have feature level 9.
 	RunningSince time.Time `json:",omitzero"`
 	// Attempts counts the restarts that led to this task since AttemptsSince. It is only used if the restart policy

@@ -154,7 +154,8 @@ func (r replica) waitsForCPU() bool {
 	waiting := r.Waiting.Or(0)
 	// The kernel averages pressure over CPUs, so usage and waiting of a thread that is always ready can be far below 1.
 	hasWork := r.cpu+waiting >= 0.8 || r.Unanswered.Or(0) >= 1
-	return r.mostlyWaitsForCPU() || waiting >= 0.25 && hasWork
+	waitsWithWork := waiting >= 0.25 && hasWork
+	return r.mostlyWaitsForCPU() || waitsWithWork
 }
 
 // starved reports whether the replica would use more CPU time than its full node gives it.

@@ -57,12 +57,13 @@ func CrashRuleOf(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) Cr
 // Exit classifies the end of a task. uptime is its [Uptime].
 func (c CrashRule) Exit(t *cluster.Task, uptime time.Duration) Exit {
 	clean, end := t.Status.State == swarm.TaskStateComplete, tasktime.Reported(t)
+	worksInRounds := c.isPeriodic() || uptime > c.Monitor
 	switch {
 	case clean && (FinishedInit(t) || !EndedEarly(t.Task)):
 		return Finished
 	case !EndedEarly(t.Task), interrupted(t):
 		return NoExit
-	case clean && (c.isPeriodic() || uptime > c.Monitor):
+	case clean && worksInRounds:
 		return ByDesign
 	case !refusedByNode(t) && c.MissesDependency(t, end):
 		return Excused

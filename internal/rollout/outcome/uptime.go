@@ -20,7 +20,10 @@ func RunningSince(snap *cluster.Snapshot, t *cluster.Task, report swarm.TaskStat
 		return time.Time{}
 	}
 	svc := snap.Service(t.ServiceID)
-	inUpdate := svc != nil && (IsUpdating(svc.Service) || IsPaused(svc.UpdateStatus))
+	if svc == nil {
+		return time.Time{}
+	}
+	inUpdate := IsUpdating(svc.Service) || IsPaused(svc.UpdateStatus)
 	switch {
 	case !inUpdate:
 		return time.Time{}
@@ -51,8 +54,9 @@ func Outlived(t, replaced *cluster.Task, period time.Duration) bool {
 	return Uptime(t, replaced) > period
 }
 
-// guessUptime stands in for RunningSince where that is not stored: beside older managers, and outside of updates. It
-// can include the time until the task was ready, and a pull unless the task is a restart or replaced is known.
+// guessUptime stands in for RunningSince where that is not stored: beside older managers, outside of updates, and for
+// a task that completed without reporting RUNNING. It can include the time until the task was ready, and a pull unless
+// the task is a restart or replaced is known.
 func guessUptime(t, replaced *cluster.Task) time.Duration {
 	diedStarting := t.Status.Message == string(swarm.TaskStateStarting) // it keeps the message of its last step
 	if diedStarting || refusedByNode(t) {

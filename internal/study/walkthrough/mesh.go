@@ -37,7 +37,7 @@ type Way struct {
 // mesh is the routing mesh at one frame.
 type mesh struct {
 	snap *cluster.Snapshot
-	// nodes is sorted by hostname, and tasks is by address on the ingress network.
+	// nodes is sorted by id, and tasks is by address on the ingress network.
 	nodes []*meshNode
 	tasks map[netip.Addr]*cluster.Task
 }
