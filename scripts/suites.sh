@@ -139,12 +139,13 @@ lint)
 bench)
 	set -x
 	go build -o bin/ ./test/benchmarks ./test/benchmarks/fleet
-	for name in million scale writes restart churn cluster freeze deploy; do bin/benchmarks $name; done
-	for name in replace takeover anonymous; do env "${on_engine[@]}" bin/benchmarks $name; done
+	export MINISWARM_LAB_ENGINE=$engine
+	for name in million scale writes restart churn cluster freeze deploy replace takeover anonymous; do
+		bin/benchmarks $name
+	done
 	for name in idle volumes backup; do bin/benchmarks $name; done
-	env "${on_engine[@]}" bin/benchmarks directory -mib 1024
-	for name in proxy prime; do bin/benchmarks $name; done
-	env "${on_engine[@]}" bin/benchmarks database
+	bin/benchmarks directory -mib 1024
+	for name in proxy prime database; do bin/benchmarks $name; done
 	for n in 100 500 1000 2000 5000; do bin/fleet -nodes $n; done
 	go test -run '^$' -bench LargeTable -benchtime 100x ./ingress ./agent/internal/dataplane
 	go test -run '^$' -bench Paths -benchtime 5x ./ingress

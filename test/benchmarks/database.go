@@ -23,8 +23,7 @@ func databaseFlags(f *flag.FlagSet) func(context.Context, *table) error {
 	f.IntVar(&d.size, "mib", 1024, "the `size` of the tables and indexes; the write-ahead log comes on top")
 	f.IntVar(&d.rate, "rate", 50, "pgbench's `transactions` in a second")
 	f.DurationVar(&d.startInterval, "start-interval", 250*time.Millisecond,
-		"the health check's `interval` during the start, as in examples/shop; it needs Docker Engine 25, see "+
-			lab.EngineVariable)
+		"the health check's `interval` during the start, as in examples/shop; it needs Docker Engine 25 or later")
 	return func(ctx context.Context, out *table) (err error) {
 		if d.rounds < 1 || d.size < 1 || d.rate < 1 {
 			return errors.New("-rounds, -mib and -rate must be at least 1")

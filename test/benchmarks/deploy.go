@@ -73,7 +73,8 @@ func deployFlags(f *flag.FlagSet) func(context.Context, *table) error {
 }
 
 func (d *deployBenchmark) measureScaling(ctx context.Context) error {
-	return (&clusterBenchmark{rounds: d.rounds, ours: d.ours, out: d.out}).measureScaling(ctx)
+	t := &clusterBenchmark{rounds: d.rounds, ours: d.ours, binary: d.built.miniswarm, out: d.out}
+	return t.measureScaling(ctx)
 }
 
 // usersHost is the host whose engine builds the images.

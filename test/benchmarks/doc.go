@@ -12,7 +12,7 @@
 //	go run ./test/benchmarks replace              a client's wait for an only replica, beside Docker Compose (root)
 //	go run ./test/benchmarks takeover             the downtime of a takeover, beside Docker Compose (root)
 //	go run ./test/benchmarks anonymous            a restart with many files in an anonymous and a named volume (root)
-//	go run ./test/benchmarks idle                 the resource usage of idle daemons (root)
+//	go run ./test/benchmarks idle                 idle nodes, also with 30 stacks, beside Docker Swarm (root)
 //	go run ./test/benchmarks volumes              moving a volume, beside rsync (root)
 //	go run ./test/benchmarks database             the downtime of Postgres in a move, and its pause in a copy (root)
 //	go run ./test/benchmarks backup               a full backup beside tar, and what a second night adds to restic (root)
@@ -20,6 +20,8 @@
 //	go run ./test/benchmarks proxy                the reverse proxy beside Caddy, Traefik and HAProxy (root)
 //	go run ./test/benchmarks prime                the prime service under load: by its domain, and beside the model (root)
 //	go run ./test/benchmarks/fleet                one leader with thousands of agents
+//
+// Hosts run Docker Engine 28.5, unless MINISWARM_LAB_ENGINE names another.
 //
 // The other benchmarks are next to what they measure: `go test -bench` in scheduler, orchestrator, raftstore and
 // ingress.

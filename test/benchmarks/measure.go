@@ -75,15 +75,21 @@ func statusBytes(pid, field string) (int64, error) {
 const ticks = 100
 
 // usedBy is the CPU time of a process so far, with that of the programs that it has run.
-func usedBy(pid string) (time.Duration, error) {
+func usedBy(pid string) (time.Duration, error) { return sumOfTimes(pid, 14) }
+
+// usedByChildren is the CPU time of the programs that a process has run so far.
+func usedByChildren(pid string) (time.Duration, error) { return sumOfTimes(pid, 16) }
+
+// sumOfTimes adds up the times in /proc/PID/stat from the field with that number to the last one, the 17th.
+func sumOfTimes(pid string, first int) (time.Duration, error) {
 	stat, err := os.ReadFile("/proc/" + pid + "/stat")
 	if err != nil {
 		return 0, err
 	}
-	// The second field is the command in parentheses and may hold anything; the times are the 14th to 17th.
+	// The second field is the command in parentheses and may hold anything.
 	f := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 	var sum int64
-	for _, field := range f[11:15] {
+	for _, field := range f[first-3 : 17-2] {
 		n, err := strconv.ParseInt(field, 10, 64)
 		if err != nil {
 			return 0, err

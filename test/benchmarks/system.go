@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -21,6 +22,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/lab"
 )
+
+// defaultEngine is the version of Docker Engine on the hosts, unless [lab.EngineVariable] names another.
+const defaultEngine = "28.5"
 
 // system is a cluster on the hosts of a lab: miniswarm's, or Docker Swarm itself. Both are asked through the same API,
 // the Engine's, so whatever is measured is measured alike.
@@ -101,7 +105,7 @@ func newSwarm(ctx context.Context, b built, hosts, managers int) (*system, error
 }
 
 func (s *system) up(ctx context.Context, b built, opts lab.Options) (err error) {
-	opts.Ephemeral, opts.Engine = true, os.Getenv(lab.EngineVariable)
+	opts.Ephemeral, opts.Engine = true, cmp.Or(os.Getenv(lab.EngineVariable), defaultEngine)
 	var said strings.Builder
 	if s.Lab, err = lab.Up(ctx, opts, &said); err != nil {
 		return fmt.Errorf("%w\n%s", err, said.String())
@@ -213,11 +217,35 @@ func (s *system) callAt(ctx context.Context, socket, method, path string, in, ou
 	return json.Unmarshal(text, out)
 }
 
-// create makes a service; a published port of 0 is none.
+// pinnedImage returns the image with its digest, which the commands of both systems add by default.
+func (s *system) pinnedImage(ctx context.Context) (string, error) {
+	var have struct{ RepoDigests []string }
+	path := "/images/" + s.image + "/json"
+	if err := s.callAt(ctx, s.hosts[0].EngineSocket, http.MethodGet, path, nil, &have); err != nil {
+		return "", err
+	}
+	if len(have.RepoDigests) == 0 {
+		return "", fmt.Errorf("image %s has no digest", s.image)
+	}
+	_, digest, _ := strings.Cut(have.RepoDigests[0], "@")
+	return s.image + "@" + digest, nil
+}
+
+// create makes a service as the commands do; a published port of 0 is none.
 func (s *system) create(ctx context.Context, name string, replicas uint64, published uint32, networks ...string) error {
+	image, err := s.pinnedImage(ctx)
+	if err != nil {
+		return err
+	}
+	return s.createOf(ctx, image, name, replicas, published, networks...)
+}
+
+func (s *system) createOf(
+	ctx context.Context, image, name string, replicas uint64, published uint32, networks ...string,
+) error {
 	grace := time.Second
 	spec := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: name}}
-	spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: s.image, StopGracePeriod: &grace}
+	spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: image, StopGracePeriod: &grace}
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &replicas}
 	for _, network := range networks {
 		spec.TaskTemplate.Networks = append(spec.TaskTemplate.Networks, swarm.NetworkAttachmentConfig{Target: network})
