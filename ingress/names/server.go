@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
@@ -153,7 +154,8 @@ func (s *Server) listen(addr netip.Addr) (*listener, error) {
 	l := &listener{cancel: cancel}
 	handler := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) { s.respond(ctx, addr, w, q) })
 	for _, server := range []*dns.Server{
-		{PacketConn: packets, Handler: handler},
+		// With the default timeout, the server of every network would wake an idle daemon every two seconds.
+		{PacketConn: packets, Handler: handler, ReadTimeout: time.Hour},
 		{Listener: streams, Handler: handler},
 	} {
 		started := make(chan struct{})
