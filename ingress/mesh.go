@@ -245,7 +245,7 @@ func (m *Mesh) verify(ctx context.Context, l listed) (repaired bool, err error) 
 	clear(m.inUse)
 	m.known = false
 	repaired, err = m.reconcile(ctx)
-	others := errors.Join(l.err, firewallErr, m.hairpin())
+	others := errors.Join(l.err, firewallErr, m.kernel.Hairpin(""))
 	if others != nil && Waiting(err) {
 		err = nil // it would only distract from the failure
 	}
@@ -379,7 +379,7 @@ func (m *Mesh) converge(ctx context.Context, in plan.Input) (changed, tableAppli
 	m.repairs.complete = m.known
 	m.stats.converged(want, in)
 	if newBackends {
-		errs = append(errs, m.hairpin()) // a new local backend has a new port on the bridge
+		errs = append(errs, m.kernel.Hairpin("")) // a new local backend has a new port on the bridge
 	}
 	m.updateSYNQueue(in.QueueTargets())
 	return changed || tableChanged, tableErr == nil, errors.Join(errs...)
@@ -490,14 +490,6 @@ func lacks(all, some []netip.Addr) bool {
 		}
 	}
 	return len(some) > 0
-}
-
-func (m *Mesh) hairpin() error {
-	var errs []error
-	for _, o := range m.want.Overlays {
-		errs = append(errs, m.kernel.Hairpin(o.Bridge))
-	}
-	return errors.Join(errs...)
 }
 
 // Remove removes everything that any Mesh made in this network namespace. The Mesh can be used again afterwards.

@@ -12,28 +12,32 @@ import (
 
 // Hairpin lets containers on a bridge reach themselves through the mesh. Such a packet must leave through the bridge
 // port from which it came. That happens if bridged packets pass the firewall (bridge-nf-call-iptables, which Docker
-// enables).
+// enables). The empty name stands for all bridges of the mesh, which costs no more than one.
 func (k *Kernel) Hairpin(bridge string) error {
-	b, err := k.nl.LinkByName(bridge)
-	if err != nil {
-		return fmt.Errorf("let containers on bridge %s reach their own service: %w", bridge, err)
+	if bridge != "" {
+		if _, err := k.nl.LinkByName(bridge); err != nil {
+			return fmt.Errorf("let containers on bridge %s reach their own service: %w", bridge, err)
+		}
 	}
-	links, err := listComplete(listBridgePorts)
+	ports, err := listComplete(listBridgePorts)
 	if err != nil {
-		return fmt.Errorf("new containers on bridge %s may not reach their own service yet: list network devices: %w",
-			bridge, err)
+		return fmt.Errorf("new containers may not reach their own service yet: list network devices: %w", err)
 	}
 	var errs []error
-	for _, l := range links {
-		if l.Attrs().MasterIndex != b.Attrs().Index || ours(l.Attrs().Name) {
+	for _, l := range ports {
+		port := l.Attrs()
+		hasHairpin := port.Protinfo != nil && port.Protinfo.Hairpin
+		if hasHairpin || ours(port.Name) {
 			continue
 		}
-		if p := l.Attrs().Protinfo; p != nil && p.Hairpin {
+		master := k.deviceName(port.MasterIndex)
+		isAsked := master == bridge || bridge == ""
+		if !isAsked || !strings.HasPrefix(master, bridgePrefix) {
 			continue
 		}
-		if err := ignoreMissing(k.hairpinPort(b.Attrs().Index, l.Attrs().Name)); err != nil {
+		if err := ignoreMissing(k.hairpinPort(port.MasterIndex, port.Name)); err != nil {
 			errs = append(errs, fmt.Errorf("a container's connections to its own service may fail: "+
-				"the kernel refused hairpin mode for device %s on bridge %s: %w", l.Attrs().Name, bridge, err))
+				"the kernel refused hairpin mode for device %s on bridge %s: %w", port.Name, master, err))
 		}
 	}
 	return errors.Join(errs...)

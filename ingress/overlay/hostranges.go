@@ -19,13 +19,10 @@ func (k *Kernel) HostRanges() ([]hostrange.Range, error) {
 	if ignoreInterrupted(err) != nil {
 		return nil, fmt.Errorf("read the kernel's routing tables: %w", err)
 	}
-	names, err := k.deviceNames()
-	if err != nil {
-		return nil, fmt.Errorf("read network devices: %w", err)
-	}
+	names := k.deviceNames()
 	var all []hostrange.Range
 	for _, r := range routes {
-		device := names[r.LinkIndex]
+		device := names(r.LinkIndex)
 		removed := r.LinkIndex != 0 && device == ""
 		if r.Protocol == routeProtocol || ownDevice(device) || removed {
 			continue

@@ -25,7 +25,7 @@ const (
 
 // IPv6 returns a Kernel for states from [plan.IPv6]. It shares the socket of k, and is closed with k.
 func (k *Kernel) IPv6() *Kernel {
-	return &Kernel{nl: k.nl, settings: newSettings(""), family: unix.AF_INET6}
+	return &Kernel{nl: k.nl, ioctl: k.ioctl, settings: newSettings(""), family: unix.AF_INET6}
 }
 
 // HasIPv6 reports whether new devices of this machine have IPv6.

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
+	"os"
 	"strings"
 
 	"github.com/vishvananda/netlink"
@@ -27,6 +28,7 @@ const (
 // Kernel changes the network namespace in which it was opened. It is not safe for concurrent use.
 type Kernel struct {
 	nl       *netlink.Handle
+	ioctl    *os.File // a socket for requests about the namespace's devices
 	settings *settings
 	tunnel   netns.NsHandle
 	// family is that of the addresses, neighbors, routes and rules.
@@ -40,11 +42,20 @@ func Open(stateDir string) (*Kernel, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open netlink socket for routes: %w", err)
 	}
-	return &Kernel{family: unix.AF_INET, nl: nl, settings: newSettings(stateDir)}, nil
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		nl.Close()
+		return nil, fmt.Errorf("open socket for the names of network devices: %w", err)
+	}
+	ioctl := os.NewFile(uintptr(fd), "ioctl")
+	return &Kernel{family: unix.AF_INET, nl: nl, ioctl: ioctl, settings: newSettings(stateDir)}, nil
 }
 
 // Close closes the kernel's interface. All objects stay.
-func (k *Kernel) Close() { k.nl.Close() }
+func (k *Kernel) Close() {
+	k.nl.Close()
+	_ = k.ioctl.Close()
+}
 
 // AddDevices makes the devices of networks. If it replaces a device, the kernel removes everything that belonged to
 // it. So read the kernel's state again afterwards.

@@ -17,14 +17,14 @@ import (
 // does not read the nftables table.
 func (k *Kernel) Read(ctx context.Context, want plan.State) (plan.State, error) {
 	var have plan.State
-	links, err := listComplete(k.nl.LinkList)
-	if err != nil {
-		return have, fmt.Errorf("read network devices: %w", err)
-	}
 	if k.family == unix.AF_INET { // the devices belong to the state for IPv4
+		links, err := listComplete(k.nl.LinkList)
+		if err != nil {
+			return have, fmt.Errorf("read network devices: %w", err)
+		}
 		have.Overlays = k.readOverlays(links, want.Overlays)
 	}
-	names := namesByIndex(links)
+	names := k.deviceNames()
 	for _, step := range []struct {
 		what string
 		read func() error
@@ -52,20 +52,26 @@ func (k *Kernel) Read(ctx context.Context, want plan.State) (plan.State, error) 
 	return have, nil
 }
 
-func (k *Kernel) deviceNames() (map[int]string, error) {
-	links, err := listComplete(k.nl.LinkList)
-	if err != nil {
-		return nil, err
+// deviceName returns the name of the device with an index, or "" if it is gone. A list of all devices would cost far
+// more, because it has their statistics and options, and grows with the number of containers.
+func (k *Kernel) deviceName(index int) string {
+	request, _ := unix.NewIfreq("") // only a long name is an error
+	request.SetUint32(uint32(index))
+	if unix.IoctlIfreq(int(k.ioctl.Fd()), unix.SIOCGIFNAME, request) != nil {
+		return ""
 	}
-	return namesByIndex(links), nil
+	return request.Name()
 }
 
-func namesByIndex(links []netlink.Link) map[int]string {
+// deviceNames returns a deviceName that asks the kernel once for each device.
+func (k *Kernel) deviceNames() func(index int) string {
 	names := map[int]string{}
-	for _, l := range links {
-		names[l.Attrs().Index] = l.Attrs().Name
+	return func(index int) string {
+		if _, asked := names[index]; !asked {
+			names[index] = k.deviceName(index)
+		}
+		return names[index]
 	}
-	return names
 }
 
 // listComplete repeats a list that changed while the kernel was listing it, because such a list may be incomplete.
@@ -93,7 +99,7 @@ func ignoreInterrupted(err error) error {
 	return err
 }
 
-func (k *Kernel) readForwards(names map[int]string, have *plan.State) error {
+func (k *Kernel) readForwards(names func(int) string, have *plan.State) error {
 	if k.family != unix.AF_INET {
 		return nil
 	}
@@ -103,23 +109,23 @@ func (k *Kernel) readForwards(names map[int]string, have *plan.State) error {
 	}
 	for _, e := range entries {
 		peer, ok := netip.AddrFromSlice(e.IP)
-		if !ok || !ours(names[e.LinkIndex]) || len(e.HardwareAddr) != 6 || e.State&unix.NUD_PERMANENT == 0 {
+		if !ok || !ours(names(e.LinkIndex)) || len(e.HardwareAddr) != 6 || e.State&unix.NUD_PERMANENT == 0 {
 			continue
 		}
 		have.Forwards = append(have.Forwards,
-			plan.Forward{Device: names[e.LinkIndex], MAC: plan.MAC(e.HardwareAddr), Peer: peer.Unmap()})
+			plan.Forward{Device: names(e.LinkIndex), MAC: plan.MAC(e.HardwareAddr), Peer: peer.Unmap()})
 	}
 	return nil
 }
 
-func (k *Kernel) readNeighbors(names map[int]string, have *plan.State) error {
+func (k *Kernel) readNeighbors(names func(int) string, have *plan.State) error {
 	entries, err := k.listNeighbors(k.family)
 	if ignoreInterrupted(err) != nil {
 		return err
 	}
 	for _, e := range entries {
 		addr, ok := netip.AddrFromSlice(e.IP)
-		name := names[e.LinkIndex]
+		name := names(e.LinkIndex)
 		if ok && ours(name) && len(e.HardwareAddr) == 6 && e.State&unix.NUD_PERMANENT != 0 && !addr.IsMulticast() {
 			have.Neighbors = append(have.Neighbors,
 				plan.Neighbor{Device: name, Addr: addr.Unmap(), MAC: plan.MAC(e.HardwareAddr)})
@@ -128,7 +134,7 @@ func (k *Kernel) readNeighbors(names map[int]string, have *plan.State) error {
 	return nil
 }
 
-func (k *Kernel) readRoutes(names map[int]string, have *plan.State) error {
+func (k *Kernel) readRoutes(names func(int) string, have *plan.State) error {
 	routes, err := listComplete(func() ([]netlink.Route, error) {
 		return k.nl.RouteListFiltered(k.family,
 			&netlink.Route{Protocol: routeProtocol, Table: unix.RT_TABLE_UNSPEC},
@@ -143,7 +149,7 @@ func (k *Kernel) readRoutes(names map[int]string, have *plan.State) error {
 			continue
 		}
 		have.Routes = append(have.Routes, plan.Route{
-			Table: uint32(r.Table), Dst: prefix(r.Dst), Via: via.Unmap(), Device: names[r.LinkIndex], MTU: r.MTU,
+			Table: uint32(r.Table), Dst: prefix(r.Dst), Via: via.Unmap(), Device: names(r.LinkIndex), MTU: r.MTU,
 		})
 	}
 	return nil

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
@@ -43,9 +45,20 @@ var sysctlDir = "/proc/sys"
 
 func path(key string) string { return filepath.Join(sysctlDir, filepath.FromSlash(key)) }
 
+// current returns the value of a setting. Each network has several that are verified all the time, and os.ReadFile
+// would make twice as many system calls.
 func current(key string) (string, error) {
-	b, err := os.ReadFile(path(key))
-	return strings.TrimSpace(string(b)), err
+	fd, err := unix.Open(path(key), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return "", &fs.PathError{Op: "open", Path: path(key), Err: err}
+	}
+	defer unix.Close(fd)
+	var text [128]byte // the mesh reads only numbers
+	n, err := unix.Read(fd, text[:])
+	if err != nil {
+		return "", &fs.PathError{Op: "read", Path: path(key), Err: err}
+	}
+	return strings.TrimSpace(string(text[:n])), nil
 }
 
 // isNeighborLimit reports whether key is a threshold of a neighbor table. These tables serve all network namespaces.

@@ -48,14 +48,14 @@ func (k *Kernel) deleteAddress(a plan.Address) error {
 	return nil
 }
 
-func (k *Kernel) readAddresses(names map[int]string, have *plan.State) error {
+func (k *Kernel) readAddresses(names func(int) string, have *plan.State) error {
 	all, err := listComplete(func() ([]netlink.Addr, error) { return k.nl.AddrList(nil, k.family) })
 	if ignoreInterrupted(err) != nil {
 		return err
 	}
 	for _, a := range all {
 		p := prefix(a.IPNet)
-		if name := names[a.LinkIndex]; ownDevice(name) && p.IsSingleIP() {
+		if name := names(a.LinkIndex); ownDevice(name) && p.IsSingleIP() {
 			have.Addresses = append(have.Addresses, plan.Address{Device: name, Addr: p.Addr()})
 		}
 	}
