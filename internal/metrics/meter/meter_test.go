@@ -137,6 +137,38 @@ func TestReplicaInEachLayout(t *testing.T) {
 	}
 }
 
+func TestIdleReplicaIsReadLessOften(t *testing.T) {
+	k, m := newKernel(t, "net:[2]", mountsV2...)
+	k.write(map[string]string{"proc/7/cgroup": "0::/abc"})
+	for i, step := range []struct {
+		what       string
+		after      time.Duration
+		cpu        int
+		wantMemory float64
+	}{
+		{"the first sample", 0, 1, 1000},
+		{"idle", time.Second, 1, 1000},
+		{"it has run", time.Second, 2, 3000},
+		{"idle again", idleRefresh - time.Second, 2, 3000},
+		{"idle for long", time.Second, 2, 5000},
+	} {
+		k.now = k.now.Add(step.after)
+		k.write(groupV2("cg/abc", step.cpu, "max 100000", "max"))
+		k.write(map[string]string{
+			"cg/abc/memory.current": fmt.Sprint(2000 + 1000*i), "cg/abc/cpu.pressure": pressure(i * 1e5),
+			"proc/7/net/snmp": snmp(0, i, 0),
+		})
+		got := m.Sample(web).Tasks[0].Use
+		if got.Memory != known(step.wantMemory) {
+			t.Errorf("%s: memory %v, want %v", step.what, got.Memory, step.wantMemory)
+		}
+		// A replica that hangs or gets no CPU is idle too, and its clients and its waiting must show at once.
+		if showsDemand := got.NewConnections.Or(0) > 0 && got.Waiting.Or(0) > 0; i > 0 && !showsDemand {
+			t.Errorf("%s: %v new connections, waiting %v", step.what, got.NewConnections, got.Waiting)
+		}
+	}
+}
+
 func TestNodeIsTheMachineOrItsEnclosure(t *testing.T) {
 	whole := usage.Node{
 		CPUs: known(2), Busy: known(1.5), Steal: known(0.5), ReplicaCPU: known(0), Waiting: known(0.5),

@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
+// idleRefresh is how often the memory, threads and limits of a replica are read while it uses no CPU time. Only the
+// kernel's reclaim and 'docker update' change them then.
+const idleRefresh = 10 * time.Second
+
 // replica measures one container.
 type replica struct {
 	files   files
@@ -19,6 +23,9 @@ type replica struct {
 
 	watch                                               stopwatch
 	used, throttled, periods, throttledPeriods, stalled counter
+
+	levels   usage.Replica // see readLevels
+	levelsAt time.Time
 }
 
 // openReplica returns nil if the daemon does not see the container's process, or if the process has exited.
@@ -49,19 +56,15 @@ func openReplica(proc string, h hierarchies, c Container) *replica {
 // sample returns what the replica has used. replicas is the number of replicas on the node.
 func (r *replica) sample(b *buffer, now time.Time, replicas int) usage.Replica {
 	seconds, cpu := r.watch.lap(now), r.group.cpuTimes(b)
-	memory, cache := r.group.memoryUsed(b)
-	use := usage.Replica{
-		CPU:           usage.Known(r.used.growth(cpu.used) / seconds),
-		CPULimit:      usage.Known(r.group.cpuLimit(b)),
-		Throttled:     share(r.throttledPeriods.growth(cpu.throttledPeriods), r.periods.growth(cpu.periods)),
-		ThrottledTime: usage.Known(r.throttled.growth(cpu.throttled) / seconds),
-		Waiting:       share(r.stalled.growth(stalled(b.read(r.group.pressure))), seconds),
-		Memory:        usage.Known(memory),
-		Cache:         usage.Known(cache),
-		MemoryLimit:   usage.Known(r.group.memoryMax(b)),
-		Kills:         usage.Known(number(after(b.read(r.group.memoryEvents), "oom_kill "))),
-		Threads:       usage.Known(number(b.read(r.threads))),
+	used := r.used.growth(cpu.used)
+	if isIdle := used == 0; !isIdle || now.Sub(r.levelsAt) >= idleRefresh {
+		r.levels, r.levelsAt = r.readLevels(b), now
 	}
+	use := r.levels
+	use.CPU = usage.Known(used / seconds)
+	use.Throttled = share(r.throttledPeriods.growth(cpu.throttledPeriods), r.periods.growth(cpu.periods))
+	use.ThrottledTime = usage.Known(r.throttled.growth(cpu.throttled) / seconds)
+	use.Waiting = share(r.stalled.growth(stalled(b.read(r.group.pressure))), seconds)
 	accepted, open := r.tcp.sample(b, now, replicas)
 	unanswered, pending := r.waiting.sample(r.tcp.process, open, now, replicas)
 	if open <= maxQueried && !r.waiting.listens {
@@ -70,6 +73,19 @@ func (r *replica) sample(b *buffer, now time.Time, replicas int) usage.Replica {
 	use.NewConnections, use.OpenConnections = usage.Known(accepted/seconds), usage.Known(open)
 	use.Unanswered, use.Pending = usage.Known(unanswered), usage.Known(pending)
 	return use
+}
+
+// readLevels returns the metrics that are not rates, and do not depend on clients.
+func (r *replica) readLevels(b *buffer) usage.Replica {
+	memory, cache := r.group.memoryUsed(b)
+	return usage.Replica{
+		CPULimit:    usage.Known(r.group.cpuLimit(b)),
+		Memory:      usage.Known(memory),
+		Cache:       usage.Known(cache),
+		MemoryLimit: usage.Known(r.group.memoryMax(b)),
+		Kills:       usage.Known(number(after(b.read(r.group.memoryEvents), "oom_kill "))),
+		Threads:     usage.Known(number(b.read(r.threads))),
+	}
 }
 
 func (r *replica) close() {
