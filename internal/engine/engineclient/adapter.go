@@ -53,6 +53,8 @@ type Adapter struct {
 	// These have an element for each request in progress. All tasks of a node may call at once. Pulls and stops can
 	// take minutes, so they must hold up neither short calls nor each other.
 	calls, pulls, stops chan struct{}
+
+	imageChecks *imageChecks
 }
 
 // ValidAddress reports whether host is an address at which [Open] can reach an engine: unix, tcp or http.
@@ -92,6 +94,8 @@ func Open(host string) (*Adapter, error) {
 		calls: make(chan struct{}, files.EngineCalls()),
 		pulls: make(chan struct{}, files.Pulls()),
 		stops: make(chan struct{}, files.Stops()),
+
+		imageChecks: &imageChecks{},
 	}, nil
 }
 
@@ -131,6 +135,9 @@ func (a *Adapter) Image(ctx context.Context, ref string) (string, error) {
 	im, err := call(ctx, a, func(cli *client.Client) (image.InspectResponse, error) {
 		return cli.ImageInspect(ctx, ref)
 	})
+	if err == nil {
+		a.imageChecks.note(ref, im)
+	}
 	return im.ID, err
 }
 
@@ -177,13 +184,9 @@ func (a *Adapter) create(ctx context.Context, cli *client.Client, c *Container) 
 		return "", err
 	}
 	if versions.GreaterThanOrEqualTo(cli.ClientVersion(), "1.44") {
-		im, err := cli.ImageInspect(ctx, config.Image)
+		ofImage, err := a.imageChecks.of(ctx, cli, config.Image)
 		if err != nil && !cerrdefs.IsNotFound(err) { // ContainerCreate reports that, in the words that clients know
 			return "", err
-		}
-		var ofImage *container.HealthConfig
-		if im.Config != nil {
-			ofImage = im.Config.Healthcheck
 		}
 		config = healthcheck.WithEarlyChecks(config, ofImage)
 	} else if config.Healthcheck != nil && config.Healthcheck.StartInterval != 0 {
