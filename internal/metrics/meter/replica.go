@@ -9,8 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
-// idleRefresh is how often the memory, threads and limits of a replica are read while it uses no CPU time. Only the
-// kernel's reclaim and 'docker update' change them then.
+// idleRefresh is how often the memory, threads and limits of a replica are read while it uses no CPU time. They
+// change little then: through the kernel's reclaim, socket buffers, or 'docker update'.
 const idleRefresh = 10 * time.Second
 
 // replica measures one container.
