@@ -107,6 +107,7 @@ func newNode(t *testing.T) *node {
 		Dial:     w.dial,
 		Mesh:     w.mesh,
 		Version:  "test",
+		Instance: "instance",
 		Managers: []protocol.ManagerAddr{{Addr: "a"}},
 		// No session is to be replaced for an unresponsive leader: messages to a replaced session are lost.
 		Heartbeat: wait.Limit,
@@ -609,6 +610,9 @@ func TestOnAnEngine(t *testing.T) {
 		}
 		if got := n.onHost("docker", "network", "ls", "-q", "--filter", "label="+docker.LabelNetworkNode); got != "" {
 			t.Errorf("networks left: %s", got)
+		}
+		if got := m.heard().left; got != n.config.Instance {
+			t.Errorf("the leader was told that instance %q has left, want %q", got, n.config.Instance)
 		}
 		n.ended <- nil // for the clean-up, which stops the agent again
 	})
