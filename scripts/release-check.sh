@@ -4,8 +4,8 @@
 set -euo pipefail
 shopt -s nullglob
 
-# A fix starts the check over, so the suites that are most likely to fail come early.
-suites=(lint apps chaos check-e2e check-gate oracle test-vms check-readme)
+# A fix starts the check over, so the longest suites come last.
+suites=(lint check-gate oracle test-vms check-readme chaos apps check-e2e)
 
 die() {
 	echo "release-check: $*" >&2
