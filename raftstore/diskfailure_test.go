@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,9 +42,12 @@ func TestALeaderWhoseDiskHangsResigns(t *testing.T) {
 		meta := &raftpb.SnapshotMetadata{Index: proto.Uint64(1), Term: proto.Uint64(1),
 			ConfState: raftpb.EnsureConfState(nil)}
 		old.appends.push(appendWork{snapshot: meta, recorded: hang})
+		resume := sync.OnceFunc(func() { <-hang })
+		defer resume() // or a failed test could not stop the member
 		if err := old.put("a"); !errors.Is(err, ErrLeadershipLost) {
 			t.Errorf("a write on a disk that hangs: %v, want %v", err, ErrLeadershipLost)
 		}
+		synctest.Wait() // the raft loop ends the write before it publishes its new role
 		leader := g.leader()
 		if leader == old {
 			t.Fatal("the leader with the hanging disk still leads")
@@ -52,7 +56,7 @@ func TestALeaderWhoseDiskHangsResigns(t *testing.T) {
 		if leader.Snapshot().Config("a") == nil {
 			t.Error("a write that a majority has is lost")
 		}
-		<-hang
+		resume()
 		g.settle()
 	})
 }
