@@ -30,6 +30,8 @@ func Rollout(snap *cluster.Snapshot, svc *cluster.Service, options outcome.Optio
 			r.Tasks = append(r.Tasks, t)
 			r.Migrating = r.Migrating || outcome.Migrating(snap, svc, t, now)
 			r.ExitOverdue = r.ExitOverdue || outcome.ExitOverdue(snap, svc, t, now)
+		} else if t.Status.State == swarm.TaskStateRunning {
+			r.Outdated = append(r.Outdated, t)
 		}
 	}
 	r.Dependencies = outcome.CrashRuleOf(snap, svc, now).Dependencies

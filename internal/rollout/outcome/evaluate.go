@@ -53,6 +53,8 @@ type Rollout struct {
 	Service swarm.Service
 	// Tasks are those with the service's present spec.
 	Tasks []*cluster.Task
+	// Outdated are the tasks with another spec whose containers still run.
+	Outdated []*cluster.Task
 	// Lost are the tasks of any version that were stopped, but have not ended because their nodes are Down.
 	Lost []swarm.Task
 	// Dependencies is as in [CrashRule].
@@ -146,6 +148,7 @@ func Evaluate(rollout Rollout) Result {
 			return result.failed(failure, "")
 		}
 	case update.State == swarm.UpdateStateRollbackStarted && !r.Rollback: // the next command must not interrupt it
+	case r.isHandingOver(): // a request right after the command must get the new version
 	case !errorrate.IsEvaluated(&svc):
 		result.State = Succeeded
 	}

@@ -55,6 +55,22 @@ func runsFrom(second int, edits ...func(*swarm.Task)) fact {
 	return during(second, never, has("running", second, edits...))
 }
 
+// oldVersion is an outdated task of a slot, which is told to stop at one time and ends at another.
+func oldVersion(slot, stopped, ended int) fact {
+	return during(0, ended, func(r *Rollout, now int) {
+		t := replica("running", longAgo, longAgo)
+		t.Slot, t.UpdatedAt = slot, at(longAgo)
+		if now >= stopped {
+			t.DesiredState, t.UpdatedAt = swarm.TaskStateShutdown, at(stopped)
+		}
+		r.Outdated = append(r.Outdated, t)
+	})
+}
+
+func monitors(period int) fact {
+	return func(r *Rollout, _ int) { r.Service.Spec.UpdateConfig = &swarm.UpdateConfig{Monitor: seconds(period)} }
+}
+
 // crashes is a replica that ends in a state once in a period, and runs after a number of times. history is how many
 // ended tasks the cluster keeps.
 func crashes(end swarm.TaskState, period, history, times int) fact {
@@ -165,6 +181,13 @@ func TestEvaluate(t *testing.T) {
 		"slow pull":            {facts{has("preparing", 0)}, "", never},
 		"slow start":           {facts{has("starting", 0)}, "", never},
 
+		"the old version stops slowly":     {facts{runsFrom(0), oldVersion(1, 0, never)}, "", 5},
+		"the old version is kept":          {facts{runsFrom(0), oldVersion(1, 6, 8)}, "", 8},
+		"it is kept, and stops slowly":     {facts{runsFrom(0), oldVersion(1, 6, never)}, "", 11},
+		"the same with a long monitor":     {facts{monitors(60), runsFrom(0), oldVersion(1, 60, never)}, "", 65},
+		"the same with a short monitor":    {facts{monitors(1), runsFrom(0), oldVersion(1, 1, never)}, "", 2},
+		"an old version in a removed slot": {facts{runsFrom(0), oldVersion(2, 4, never)}, "", 5},
+
 		"its node is silent":          {facts{runsFrom(0), during(0, 9, confirmedUntil(at(4)))}, "", 9},
 		"silent once it is steady":    {facts{runsFrom(0), confirmedUntil(at(5))}, "", 5},
 		"repeated during the silence": {facts{unchanged, runsFrom(-9), during(0, 9, confirmedUntil(at(-8)))}, "", 9},
@@ -209,6 +232,8 @@ func TestEvaluate(t *testing.T) {
 		"rolled back":         {rollsBack, ErrRolledBack, 20},
 		"asked to roll back":  {append(rollsBack, asked), "", 2},
 		"rolled back earlier": {facts{unchanged, old, updateIs("rollback_completed", longAgo)}, "", 0},
+
+		"a tolerated failure beside an old version": {append(oneOfTwo, tolerates(0.5, ""), oldVersion(2, 8, 12)), "", 12},
 
 		"a failure after the update":    {oneOfTwo, ErrKeepsFailing, 10},
 		"a tolerated failure":           {append(oneOfTwo, tolerates(0.5, "")), "", 0},

@@ -2,10 +2,12 @@ package outcome
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -104,6 +106,17 @@ func (r evaluation) isReady(c Counts, update swarm.UpdateState) bool {
 	config := cmp.Or(r.Service.Spec.UpdateConfig, &swarm.UpdateConfig{})
 	return config.FailureAction == swarm.UpdateFailureActionContinue ||
 		float32(c.Needed-good)/float32(c.Needed) <= config.MaxFailureRatio
+}
+
+// isHandingOver reports whether an outdated task may still get requests beside its running replacement. After a failed
+// attempt, start-first keeps that task until the new one is steady, and only then do the nodes take it out of their
+// routes. The wait for them is short, so that a task that stops slowly, or whose node is down, holds up no rollout.
+func (r evaluation) isHandingOver() bool {
+	routingTime := min(Monitor(r.Service), reactionTime)
+	return slices.ContainsFunc(r.Outdated, func(old *cluster.Task) bool {
+		mayGetRequests := old.Wanted() || r.Now.Sub(r.latest(old.UpdatedAt)) < routingTime
+		return mayGetRequests && slices.ContainsFunc(r.slots[SlotIn(r.Service, old.Task)], (*cluster.Task).Running)
+	})
 }
 
 // Needed returns how many tasks a replicated service or job needs, or else the fallback.
