@@ -13,8 +13,7 @@ import (
 )
 
 // On each node, an overlay network is an ordinary bridge network of Docker Engine, which the mesh connects to other
-// nodes with VXLAN. This file creates and removes these bridge networks, without letting a hung engine delay routing
-// changes.
+// nodes with VXLAN. This file creates these bridge networks, without letting a hung engine delay routing changes.
 
 // Networks makes the container engine's bridge networks, one for each overlay network of the node. Calls may be
 // repeated. List may be called at the same time as the other methods, which are called one at a time. An error that
@@ -62,8 +61,8 @@ func (e *HasContainersError) Error() string { return e.Err.Error() }
 // Unwrap returns the engine's error.
 func (e *HasContainersError) Unwrap() error { return e.Err }
 
-// Waiting reports whether err contains nothing but networks that wait for their last containers to stop. Everything
-// else was then applied.
+// Waiting reports whether err contains nothing but networks that wait for their last containers to stop, or for the
+// engine to remove them. Everything else was then applied.
 func Waiting(err error) bool {
 	return onlyCauses(err, func(cause error) bool {
 		_, ok := cause.(*HasContainersError)
@@ -127,9 +126,21 @@ func (m *Mesh) readBridges(ctx context.Context) error {
 	})
 }
 
-// callEngine calls the engine, unless it hangs. So an engine that hangs delays one change by its time limit, and not
-// every change.
+// callEngine calls the engine while the mesh is locked.
 func (m *Mesh) callEngine(call func() error) error {
+	return m.unlessEngineHangs(func() error { return m.inTurn(call) })
+}
+
+// inTurn makes a call after the engine has finished the one before.
+func (m *Mesh) inTurn(call func() error) error {
+	m.engineMu.Lock()
+	defer m.engineMu.Unlock()
+	return call()
+}
+
+// unlessEngineHangs makes a call, unless the engine hangs. So an engine that hangs delays one change by its time limit,
+// and not every change.
+func (m *Mesh) unlessEngineHangs(call func() error) error {
 	if m.hangErr != nil {
 		return m.hangErr
 	}
@@ -236,29 +247,4 @@ func inheritsSubnet(n plan.Network, wanted []plan.Network, bridges map[string]Br
 		}
 	}
 	return false
-}
-
-// removeBridges removes the networks that are not in want. A network that still has containers stays until the next
-// call.
-func (m *Mesh) removeBridges(ctx context.Context, want []plan.Network) error {
-	if err := m.readBridges(ctx); err != nil {
-		return err
-	}
-	wanted := map[string]bool{}
-	for _, n := range want {
-		wanted[n.ID] = true
-	}
-	var errs []error
-	for id, n := range m.bridges {
-		if wanted[id] {
-			continue
-		}
-		if err := m.callEngine(func() error { return m.engine.Remove(ctx, n) }); err != nil {
-			errs = append(errs, fmt.Errorf("clean up network %s: %w", n.Name, err))
-			continue
-		}
-		delete(m.bridges, id)
-		m.bridgeChanges.Add(1)
-	}
-	return errors.Join(errs...)
 }

@@ -10,7 +10,7 @@
 //  3. Add devices, forwarding entries, routes and rules.
 //  4. Change the nftables table in one transaction. From then on new connections use the new rules.
 //  5. Remove what is no longer used, and the tracked connections to removed replicas. Their clients get a reset and
-//     connect again. While Run is active, the connections are removed in the background.
+//     connect again. While Run is active, the connections and the engine's networks are removed in the background.
 //
 // Steps 3 to 5 are then repeated for IPv6, see [IPv6].
 //

@@ -493,6 +493,8 @@ type bridges struct {
 	// hangs is called instead of a response, and the call then fails with a timeout. It is nil for an engine that
 	// responds.
 	hangs func()
+	// removing is called before a network is removed, and may refuse that. It may be nil.
+	removing func(context.Context) error
 }
 
 var _ Networks = (*bridges)(nil)
@@ -555,7 +557,19 @@ func (b *bridges) Ensure(_ context.Context, n BridgeNetwork) error {
 	return nil
 }
 
-func (b *bridges) Remove(_ context.Context, n BridgeNetwork) error {
+func (b *bridges) Remove(ctx context.Context, n BridgeNetwork) (err error) {
+	if b.removing != nil {
+		if err := b.removing(ctx); err != nil {
+			return err
+		}
+	}
+	// Run calls this on a thread of any namespace.
+	wait := b.space.background(func(context.Context) error { err = b.remove(n); return nil })
+	wait()
+	return err
+}
+
+func (b *bridges) remove(n BridgeNetwork) error {
 	b.mu.Lock()
 	delete(b.made, n.ID)
 	b.mu.Unlock()

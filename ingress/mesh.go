@@ -24,6 +24,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/ports"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
+	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 )
 
@@ -69,6 +70,8 @@ type Mesh struct {
 	bridgeChanges atomic.Uint64
 	// verifyInterval is how often Run verifies everything without a reason.
 	verifyInterval time.Duration
+	// engineMu keeps the promise of [Networks], one call at a time. Its holder must not wait for mu.
+	engineMu sync.Mutex
 
 	mu          sync.Mutex // guards all fields below, except firewall, which has its own lock
 	kernel      *overlay.Kernel
@@ -80,6 +83,7 @@ type Mesh struct {
 	inUse       map[plan.PortKey]*ports.InUseError // owners of ports that could not be reserved, since the last Verify
 	bridges     map[string]BridgeNetwork           // the engine's networks, by id; nil if not known
 	hangErr     error                              // timeout of the engine, which is not asked again until it responds
+	removal     bridgeRemoval
 	input       plan.Input
 	planner     plan.Incremental
 	want        plan.State          // result of the last Build
@@ -147,6 +151,7 @@ func New(c Config) (*Mesh, error) {
 		bridgeModule:   bridgeModule{Dir: bridgeSysctls, Modprobe: "modprobe"},
 		verifyInterval: defaultVerifyInterval,
 		repairs:        repairs{family: "ip"},
+		removal:        bridgeRemoval{due: wakeup.New()},
 		reserved:       map[plan.PortKey]*ports.Reservation{},
 		inUse:          map[plan.PortKey]*ports.InUseError{},
 	}
@@ -294,7 +299,7 @@ func (m *Mesh) reconcile(ctx context.Context) (changed bool, err error) {
 	}
 	if tableApplied {
 		// A network that waits for its containers is no failure, and would only distract from one.
-		if err := m.removeBridges(ctx, m.input.Networks); !Waiting(err) || errors.Join(errs...) == nil {
+		if err := m.removeUnusedBridges(ctx); !Waiting(err) || errors.Join(errs...) == nil {
 			errs = append(errs, err)
 		}
 	}

@@ -40,12 +40,13 @@ func (m *Mesh) Run(ctx context.Context) error {
 		return err
 	}
 	defer watcher.Close()
-	var dropping sync.WaitGroup
-	defer dropping.Wait()
+	var removing sync.WaitGroup
+	defer removing.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	dropping.Go(func() { m.stale.run(ctx) })
-	dropping.Go(func() { m.ipv6.stale.run(ctx) })
+	removing.Go(func() { m.stale.run(ctx) })
+	removing.Go(func() { m.ipv6.stale.run(ctx) })
+	removing.Go(func() { m.runBridgeRemoval(ctx) })
 	verify := time.NewTicker(m.verifyInterval)
 	defer verify.Stop()
 	dead := &deadPeers{m: m, responded: map[netip.Addr]bool{}}

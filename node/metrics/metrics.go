@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/miniswarm/miniswarm/agent"
+	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
@@ -130,7 +131,7 @@ func (t timedMesh) Apply(ctx context.Context, in plan.Input) error {
 	began := time.Now()
 	err := t.Mesh.Apply(ctx, in)
 	t.m.apply.Observe(time.Since(began).Seconds())
-	if err != nil {
+	if err != nil && !ingress.Waiting(err) {
 		t.m.meshErrors.Inc()
 	}
 	return err

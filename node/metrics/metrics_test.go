@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"net/http/httptest"
@@ -19,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
@@ -307,5 +310,26 @@ func TestMachineWithoutClusterShowsItsState(t *testing.T) {
 	n, err := testutil.GatherAndCount(m.registry, "miniswarm_build_info", "miniswarm_node_state", "miniswarm_raft_term")
 	if err != nil || n != 6 {
 		t.Errorf("%d, %v", n, err)
+	}
+}
+
+type failingMesh struct {
+	agent.Mesh
+	err error
+}
+
+func (f failingMesh) Apply(context.Context, plan.Input) error { return f.err }
+
+func TestNetworkThatAwaitsItsRemovalIsNoError(t *testing.T) {
+	waiting, failure := &ingress.HasContainersError{Err: errors.New("busy")}, errors.New("no such device")
+	for _, c := range []struct {
+		err  error
+		want float64
+	}{{nil, 0}, {waiting, 0}, {failure, 1}, {errors.Join(waiting, failure), 1}} {
+		m := New(func() *View { return &View{} })
+		err := m.Mesh(failingMesh{err: c.err}).Apply(t.Context(), plan.Input{})
+		if got := testutil.ToFloat64(m.meshErrors); got != c.want || !errors.Is(err, c.err) {
+			t.Errorf("%v: counted %v errors, want %v; returned %v", c.err, got, c.want, err)
+		}
 	}
 }
