@@ -30,7 +30,7 @@ type bridgeRemoval struct {
 // kernel has the new rules.
 func (m *Mesh) removeUnusedBridges(ctx context.Context) error {
 	r := &m.removal
-	if !r.running || m.bridges == nil {
+	if !r.running {
 		return m.removeBridges(ctx, m.input.Networks)
 	}
 	r.unused = m.bridgesExcept(m.input.Networks)
