@@ -46,6 +46,13 @@ func checkDockerUser(t *testing.T, m *machine) {
 func reloadFirewalls(t *testing.T) {
 	vm1.run(t, "ufw reload")
 	vm2.run(t, "firewall-cmd --reload")
+	// The engine reacts after the command has returned. It deletes and reinserts its jump to DOCKER-USER, which opens the
+	// plain port for a moment, and then puts its bridges back into its zone. The mesh has its own jump.
+	route{stranger, vm2.ipv4()}.assertDropped(t, webPort, primePort)
+	eventually(t, func() error {
+		_, err := vm2.try("firewall-cmd --zone=docker --query-interface=docker0", nil)
+		return err
+	})
 	onAll(t, checkDockerUser)
 }
 
