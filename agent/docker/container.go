@@ -83,7 +83,7 @@ func Translate(t *cluster.Task, n Node, networks map[string]string) (*Container,
 			ExposedPorts: ports,
 		},
 		Host: container.HostConfig{
-			Resources:      limits(t, extras),
+			Resources:      limits(t, extras, n.Description.Resources),
 			Privileged:     extras.Privileged,
 			Mounts:         append(x.mounts, secretMounts(spec, filepath.Join(n.Files, t.ID))...),
 			PortBindings:   bindings,
@@ -251,13 +251,17 @@ func specialRights(spec *swarm.ContainerSpec, allowed cluster.Allowance) (cluste
 		"to change that, see --allow in 'miniswarm node update --help'", strings.Join(missing, ", "))
 }
 
-func limits(t *cluster.Task, x cluster.Extras) container.Resources {
+func limits(t *cluster.Task, x cluster.Extras, node swarm.Resources) container.Resources {
 	r := container.Resources{Ulimits: t.Spec.ContainerSpec.Ulimits, Devices: x.Devices, DeviceRequests: x.GPUs}
 	if t.Spec.Resources == nil || t.Spec.Resources.Limits == nil {
 		return r
 	}
 	l := t.Spec.Resources.Limits
 	r.NanoCPUs, r.Memory = l.NanoCPUs, l.MemoryBytes
+	if node.NanoCPUs > 0 {
+		// The engine refuses a limit above its CPUs, and cgroup v1 one above that of a node which is itself limited.
+		r.NanoCPUs = min(r.NanoCPUs, node.NanoCPUs)
+	}
 	if l.Pids > 0 {
 		pids := l.Pids
 		r.PidsLimit = &pids

@@ -37,6 +37,19 @@ func TestEmptyEntrypointIsNotAbsent(t *testing.T) {
 	}
 }
 
+func TestACPULimitIsCappedAtTheNodesCPUs(t *testing.T) {
+	for _, c := range []struct{ limit, node, want int64 }{
+		{4e9, 2e9, 2e9}, {1e9, 5e8, 5e8}, {15e8, 2e9, 15e8}, {0, 2e9, 0}, {4e9, 0, 4e9},
+	} {
+		task, node := webTask(swarm.ContainerSpec{}), vm1
+		task.Spec.Resources = &swarm.ResourceRequirements{Limits: &swarm.Limit{NanoCPUs: c.limit}}
+		node.Description.Resources.NanoCPUs = c.node
+		if got, err := Translate(task, node, nil); err != nil || got.Host.NanoCPUs != c.want {
+			t.Errorf("%+v: got %+v, %v", c, got, err)
+		}
+	}
+}
+
 func TestTranslateContainerSpec(t *testing.T) {
 	task := webTask(swarm.ContainerSpec{
 		Image: "web:1", Labels: map[string]string{"own": "1", LabelTaskID: "forged"},
