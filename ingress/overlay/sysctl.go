@@ -61,20 +61,24 @@ func current(key string) (string, error) {
 	return strings.TrimSpace(string(text[:n])), nil
 }
 
-// isNeighborLimit reports whether key is a threshold of a neighbor table. These tables serve all network namespaces.
-func isNeighborLimit(key string) bool { return strings.Contains(key, "/neigh/default/gc_thresh") }
+// isTableLimit reports whether key sizes a neighbor table or the table of conntrack. These tables serve all network
+// namespaces.
+func isTableLimit(key string) bool {
+	return strings.Contains(key, "/neigh/default/gc_thresh") ||
+		strings.HasSuffix(key, "/nf_conntrack_max") || strings.HasSuffix(key, "/nf_conntrack_buckets")
+}
 
-// notApplicable reports whether reading a setting has failed only because it does not apply here. Neighbor limits exist
-// only in the initial network namespace, and those of IPv6 only if the kernel has IPv6.
-func notApplicable(key string, err error) bool {
-	return isNeighborLimit(key) && errors.Is(err, fs.ErrNotExist)
+// notApplicable reports whether a setting is not this node's to change. Outside the initial network namespace, the
+// limits of tables are missing or read-only. They are also missing if the kernel lacks the table, as without IPv6.
+func notApplicable(key string) bool {
+	return isTableLimit(key) && unix.Access(path(key), unix.W_OK) != nil
 }
 
 // value returns the value to set, given the present one. For reverse path filtering the kernel uses the larger value
 // of the device and of "all": 0 is off, 1 is strict, 2 is loose. Strict filtering must be avoided. A limit is
 // never lowered.
 func value(want plan.Sysctl, have string) string {
-	if strings.Contains(want.Key, "_timeout_") || isNeighborLimit(want.Key) {
+	if strings.Contains(want.Key, "_timeout_") || isTableLimit(want.Key) {
 		present, _ := strconv.Atoi(have)
 		least, _ := strconv.Atoi(want.Value)
 		return strconv.Itoa(max(present, least))
@@ -96,14 +100,14 @@ func value(want plan.Sysctl, have string) string {
 
 func (s *settings) fits(want plan.Sysctl) bool {
 	have, err := current(want.Key)
-	return notApplicable(want.Key, err) || err == nil && have == value(want, have)
+	return err == nil && have == value(want, have) || notApplicable(want.Key)
 }
 
 func (s *settings) set(want plan.Sysctl) error {
-	have, err := current(want.Key)
-	if notApplicable(want.Key, err) {
+	if notApplicable(want.Key) {
 		return nil
 	}
+	have, err := current(want.Key)
 	if err != nil {
 		return fmt.Errorf("read kernel setting %s: %w", want.Key, err)
 	}
@@ -125,10 +129,10 @@ func (s *settings) set(want plan.Sysctl) error {
 }
 
 // restorable reports whether a setting must be restored later. Settings of the mesh's bridges disappear with the
-// bridge. Forwarding stays enabled, because Docker needs it too. Neighbor limits stay raised, because other containers
-// may have come to need them.
+// bridge. Forwarding stays enabled, because Docker needs it too. The limits of tables stay raised, because other
+// containers may have come to need them.
 func restorable(key string) bool {
-	return !strings.Contains(key, "/"+bridgePrefix) && key != forwarding && !isNeighborLimit(key)
+	return !strings.Contains(key, "/"+bridgePrefix) && key != forwarding && !isTableLimit(key)
 }
 
 func (s *settings) restore(key string) error {

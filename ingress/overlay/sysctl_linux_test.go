@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -105,33 +106,42 @@ func TestAnotherProcessRestoresSettings(t *testing.T) {
 	}
 }
 
-var neighborLimit = plan.Sysctl{Key: "net/ipv4/neigh/default/gc_thresh3", Value: "65536"}
+var tableLimits = []string{
+	"net/ipv4/neigh/default/gc_thresh3", "net/netfilter/nf_conntrack_max", "net/netfilter/nf_conntrack_buckets",
+}
 
-func TestNeighborLimitIsNeverLowered(t *testing.T) {
+func TestTableLimitIsNeverLowered(t *testing.T) {
 	defer func(dir string) { sysctlDir = dir }(sysctlDir)
 	sysctlDir = t.TempDir()
-	if err := os.MkdirAll(filepath.Dir(path(neighborLimit.Key)), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	for before, want := range map[string]string{"1024": "65536", "262144": "262144"} {
-		write(t, neighborLimit.Key, before)
-		s := newSettings(t.TempDir())
-		if err := s.set(neighborLimit); err != nil {
+	for _, key := range tableLimits {
+		if err := os.MkdirAll(filepath.Dir(path(key)), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.restoreAll(); err != nil {
-			t.Fatal(err)
-		}
-		if got, _ := current(neighborLimit.Key); got != want || !s.fits(neighborLimit) {
-			t.Errorf("%s became %s, want %s", before, got, want)
+		limit := plan.Sysctl{Key: key, Value: "131072"}
+		for before, want := range map[string]string{"8192": "131072", "262144": "262144"} {
+			write(t, key, before)
+			s := newSettings(t.TempDir())
+			if err := s.set(limit); err != nil {
+				t.Fatal(err)
+			}
+			if err := s.restoreAll(); err != nil {
+				t.Fatal(err)
+			}
+			if got, _ := current(key); got != want || !s.fits(limit) {
+				t.Errorf("%s: %s became %s, want %s", key, before, got, want)
+			}
 		}
 	}
 }
 
-func TestNamespaceNeedsNoNeighborLimit(t *testing.T) {
+func TestNamespaceNeedsNoTableLimit(t *testing.T) {
 	namespace(t)
-	s := newSettings("")
-	if err := s.set(neighborLimit); err != nil || !s.fits(neighborLimit) {
-		t.Errorf("error %v, fits %v", err, s.fits(neighborLimit))
+	for _, key := range tableLimits {
+		have, _ := current(key) // the neighbor limits are missing here
+		present, _ := strconv.Atoi(have)
+		limit, s := plan.Sysctl{Key: key, Value: strconv.Itoa(present + 1)}, newSettings("")
+		if err := s.set(limit); err != nil || !s.fits(limit) {
+			t.Errorf("%s: error %v, fits %v", key, err, s.fits(limit))
+		}
 	}
 }

@@ -125,6 +125,8 @@ func TestBuild(t *testing.T) {
 			{"net/ipv6/neigh/default/gc_thresh1", "8192"},
 			{"net/ipv6/neigh/default/gc_thresh2", "49152"},
 			{"net/ipv6/neigh/default/gc_thresh3", "65536"},
+			{"net/netfilter/nf_conntrack_buckets", "131072"},
+			{"net/netfilter/nf_conntrack_max", "131072"},
 			{"net/netfilter/nf_conntrack_tcp_timeout_close_wait", "300"},
 			{"net/netfilter/nf_conntrack_tcp_timeout_fin_wait", "300"},
 		},

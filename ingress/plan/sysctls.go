@@ -5,10 +5,16 @@ package plan
 // unacknowledged data for the same time.
 const halfClosedSeconds = "300"
 
+// trackedConnections is the least size of the table of conntrack, as with kube-proxy. The kernel sizes it by memory,
+// to 8,192 entries on 1 GiB, and keeps a closed connection for two minutes: 70 new ones a second would fill it.
+const trackedConnections = "131072"
+
 // sysctls adds the kernel settings that the routes need.
 func (b *builder) sysctls() {
 	set := func(key, value string) { b.out.Sysctls = append(b.out.Sysctls, Sysctl{Key: key, Value: value}) }
 	set("net/ipv4/ip_forward", "1")
+	set("net/netfilter/nf_conntrack_max", trackedConnections)
+	set("net/netfilter/nf_conntrack_buckets", trackedConnections) // the kernel drops a connection whose chain is long
 	if len(b.out.Overlays) > 0 {
 		// A device sends redirects if its own setting or "all" is on. The settings of other devices do not change.
 		set("net/ipv4/conf/all/send_redirects", "0")

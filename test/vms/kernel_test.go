@@ -4,19 +4,26 @@ import (
 	"net/netip"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
 
 const neighborSubnet = "198.18.0.0/21"
 
-// checkNeighbors gives a node more clients on its own link than the kernel's default limit of 1,024 neighbors.
+// checkNeighbors gives a node more clients on its own link than the kernel's default limit of 1,024 neighbors. It
+// also checks the other limits that no lab host can raise.
 func checkNeighbors(t *testing.T) {
 	want := []string{"8192", "49152", "65536", "8192", "49152", "65536"}
 	for _, m := range machines {
 		got := strings.Fields(m.run(t, "cat /proc/sys/net/ipv[46]/neigh/default/gc_thresh[123]"))
 		if !slices.Equal(got, want) {
 			t.Errorf("%s has the neighbor thresholds %v, want %v", m, got, want)
+		}
+		for _, name := range []string{"nf_conntrack_max", "nf_conntrack_buckets"} {
+			if n, err := strconv.Atoi(m.run(t, "cat /proc/sys/net/netfilter/"+name)); err != nil || n < 131072 {
+				t.Errorf("%s has %s %d (%v), want at least 131072", m, name, n, err)
+			}
 		}
 	}
 
