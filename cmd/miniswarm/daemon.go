@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/localdaemon"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/systemd"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
@@ -81,6 +82,9 @@ restart the daemon with a new value for the option.`,
 				return err
 			}
 			beat.Shift()
+			if err := localdaemon.Protect(); err != nil { // usual in a container, and the daemon works without it
+				logger.Debug("not protected against a lack of memory", "err", err)
+			}
 			n, err := node.New(node.Config{
 				StateDir:      c.String("state-dir"),
 				RunDir:        c.String("run-dir"),
