@@ -127,9 +127,9 @@ type Config struct {
 	HostRanges func() []hostrange.Range
 	// Meter measures what the node and its containers use; nil: the leader does not learn that.
 	Meter Meter
-	// CPULimit is called with each description of the engine. It returns the cores to which the whole node is limited, 0
-	// for no limit. It may be nil.
-	CPULimit func(system.Info) float64
+	// Limits is called with each description of the engine. It returns the cores and the bytes of memory to which the
+	// whole node is limited, 0 for no limit. It may be nil.
+	Limits func(system.Info) (cpus, memory float64)
 	// WireGuard returns the public keys of the data plane. Call [Agent.Redescribe] when they change. It may be nil.
 	WireGuard func() cluster.WireGuard
 	// Hostname describes the node until the engine has been reached.
@@ -246,7 +246,7 @@ func New(cfg Config) (*Agent, error) {
 	a.node = newNodeState(a.recorder)
 	a.describer = newDescriber(cfg.Engine, cfg.Hostname, cfg.TLSInfo, a.log, a.Redescribe)
 	a.describer.hostRanges = cfg.HostRanges
-	a.describer.cpuLimit = cfg.CPULimit
+	a.describer.limits = cfg.Limits
 	if cfg.Mesh != nil {
 		a.describer.fileLimit = openfiles.Own()
 	}

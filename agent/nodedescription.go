@@ -71,8 +71,8 @@ type describer struct {
 	hostRanges func() []hostrange.Range
 	// fileLimit is 0 on a node without a data plane, which opens no ports.
 	fileLimit openfiles.Limit
-	// cpuLimit is Config.CPULimit.
-	cpuLimit func(system.Info) float64
+	// limits is Config.Limits.
+	limits func(system.Info) (cpus, memory float64)
 
 	mu      sync.Mutex
 	current swarm.NodeDescription // guarded by mu
@@ -146,9 +146,13 @@ func (d *describer) ask(ctx context.Context) error {
 		return err
 	}
 	next := openfiles.With(describe(info), d.fileLimit)
-	if d.cpuLimit != nil {
-		if limit := int64(math.Round(d.cpuLimit(info) * 1e9)); limit > 0 {
-			next.Resources.NanoCPUs = min(next.Resources.NanoCPUs, limit)
+	if d.limits != nil {
+		cpus, memory := d.limits(info)
+		if cpus > 0 {
+			next.Resources.NanoCPUs = min(next.Resources.NanoCPUs, int64(math.Round(cpus*1e9)))
+		}
+		if memory > 0 {
+			next.Resources.MemoryBytes = min(next.Resources.MemoryBytes, int64(memory))
 		}
 	}
 	if d.hostRanges != nil {

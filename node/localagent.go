@@ -217,5 +217,5 @@ func (m *membership) cleanUp(ctx context.Context) error {
 func measureUsage(cfg *agent.Config) {
 	m := meter.New("", cfg.StateDir)
 	cfg.Meter = m
-	cfg.CPULimit = func(info system.Info) float64 { return m.Survey(doctor.EngineDirs(info)) }
+	cfg.Limits = func(info system.Info) (cpus, memory float64) { return m.Survey(doctor.EngineDirs(info)) }
 }

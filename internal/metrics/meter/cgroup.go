@@ -2,6 +2,7 @@ package meter
 
 import (
 	"bytes"
+	"math"
 	"os"
 	"path"
 	"slices"
@@ -80,6 +81,7 @@ type group struct {
 
 	cpuStat, cpuUsage, cpuQuota, cpuPeriod, pressure file
 	memory, memoryStat, memoryLimit, memoryEvents    file
+	swapLimit                                        file
 }
 
 // openCPU opens the CPU controller's files. dir returns the group's directory in a hierarchy, "" if it has none.
@@ -102,6 +104,15 @@ func (g *group) openMemory(all *files, h hierarchies, dir string) {
 	}
 	g.memory, g.memoryStat = all.open(dir, current), all.open(dir, "memory.stat")
 	g.memoryLimit, g.memoryEvents = all.open(dir, limit), all.open(dir, events)
+}
+
+// openSwap opens the limit of the group's swap, after openMemory.
+func (g *group) openSwap(all *files, dir string) {
+	name := "memory.swap.max"
+	if g.memoryV1 {
+		name = "memory.memsw.limit_in_bytes"
+	}
+	g.swapLimit = all.open(dir, name)
 }
 
 // cpuTimes are a group's counters. Times are in seconds.
@@ -133,7 +144,8 @@ func (g *group) cpuLimit(b *buffer) float64 {
 	}
 }
 
-// memoryUsed returns the group's memory without inactive file pages, and how much of that are active ones.
+// memoryUsed returns the group's memory without inactive file pages, and how much of that the kernel can drop too:
+// active file pages and, where it tells, cached directory entries and inodes.
 func (g *group) memoryUsed(b *buffer) (used, cache float64) {
 	inactiveKey, activeKey := "inactive_file ", "active_file "
 	if g.memoryV1 {
@@ -141,6 +153,9 @@ func (g *group) memoryUsed(b *buffer) (used, cache float64) {
 	}
 	stat := b.read(g.memoryStat)
 	inactive, active := number(after(stat, inactiveKey)), number(after(stat, activeKey))
+	if slab := number(after(stat, "slab_reclaimable ")); slab > 0 {
+		active += slab
+	}
 	return max(0, number(b.read(g.memory))-inactive), active
 }
 
@@ -151,4 +166,16 @@ func (g *group) memoryMax(b *buffer) float64 {
 		return limit
 	}
 	return 0
+}
+
+// swapMax returns how much the group may swap.
+func (g *group) swapMax(b *buffer) float64 {
+	limit := number(b.read(g.swapLimit))
+	switch {
+	case math.IsNaN(limit): // "max", or the kernel does not account for swap
+		return math.Inf(1)
+	case g.memoryV1: // its limit is for memory and swap together
+		return limit - g.memoryMax(b)
+	}
+	return limit
 }

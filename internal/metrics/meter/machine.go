@@ -28,7 +28,7 @@ type nodeCgroups struct{ cpu, memory string }
 
 // findNodeCgroups returns the groups with the lowest limits among those around the node's first process. That process's
 // own group does not count, and neither does the daemon's: their limits do not cover the node's containers.
-func findNodeCgroups(proc string, h hierarchies) (e nodeCgroups, cpus float64) {
+func findNodeCgroups(proc string, h hierarchies) (e nodeCgroups, cpus, memory float64) {
 	groups := h.groupsOf(proc + "/1")
 	lowest := func(controller string, limit func(dir string) float64) (name string, least float64) {
 		g, found := groups[h.of(controller)]
@@ -50,11 +50,11 @@ func findNodeCgroups(proc string, h hierarchies) (e nodeCgroups, cpus float64) {
 		g.openCPU(&opened, h, func(string) string { return dir })
 		return g.cpuLimit(&b)
 	})
-	e.memory, _ = lowest("memory", func(dir string) float64 {
+	e.memory, memory = lowest("memory", func(dir string) float64 {
 		g.openMemory(&opened, h, dir)
 		return g.memoryMax(&b)
 	})
-	return e, cpus
+	return e, cpus, memory
 }
 
 func (m *Meter) openMachine(e nodeCgroups) *machine {
@@ -71,7 +71,9 @@ func (m *Meter) openMachine(e nodeCgroups) *machine {
 		})
 	}
 	if e.memory != "" {
-		n.nodeCgroups.openMemory(&n.files, m.cgroups, m.cgroups[m.cgroups.of("memory")].dir+e.memory)
+		dir := m.cgroups[m.cgroups.of("memory")].dir + e.memory
+		n.nodeCgroups.openMemory(&n.files, m.cgroups, dir)
+		n.nodeCgroups.openSwap(&n.files, dir)
 	}
 	return n
 }
@@ -86,7 +88,7 @@ func (m *Meter) sampleMachine() usage.Node {
 		m.machine = m.openMachine(e)
 	}
 	use := m.machine.sampleCPUs(&m.buffer, m.machine.watch.lap(m.now()))
-	use.Memory, use.MemoryTotal = m.machine.memory(&m.buffer)
+	m.machine.sampleMemory(&m.buffer, &use)
 	use.StateFree, use.StateTotal = diskSpace(m.stateDir)
 	for _, dir := range *m.engineDirs.Load() {
 		if free, total := diskSpace(dir); free.Or(math.Inf(1)) < use.DiskFree.Or(math.Inf(1)) {
@@ -132,14 +134,18 @@ func parseStat(text []byte) ticks {
 	return t
 }
 
-func (n *machine) memory(b *buffer) (used, total usage.Value) {
+// sampleMemory sets the node's memory metrics.
+func (n *machine) sampleMemory(b *buffer, use *usage.Node) {
 	info := b.read(n.meminfo)
-	all, available := 1024*number(after(info, "MemTotal:")), 1024*number(after(info, "MemAvailable:"))
-	if limit := n.nodeCgroups.memoryMax(b); limit > 0 && limit < all {
-		used, _ := n.nodeCgroups.memoryUsed(b)
-		return usage.Known(used), usage.Known(limit)
+	size := func(key string) float64 { return 1024 * number(after(info, key)) }
+	total, available, swap := size("MemTotal:"), size("MemAvailable:"), size("SwapFree:")
+	used, room := total-available, available+swap
+	if limit := n.nodeCgroups.memoryMax(b); limit > 0 && limit < total {
+		var cache float64
+		used, cache = n.nodeCgroups.memoryUsed(b)
+		total, room = limit, min(room, max(0, limit-used+cache)+min(swap, n.nodeCgroups.swapMax(b)))
 	}
-	return usage.Known(all - available), usage.Known(all)
+	use.Memory, use.MemoryTotal, use.Room = usage.Known(used), usage.Known(total), usage.Known(room)
 }
 
 // diskSpace returns the bytes of a directory's file system that are free for every user, and all.

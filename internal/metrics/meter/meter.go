@@ -48,16 +48,16 @@ func New(proc, stateDir string) *Meter {
 }
 
 // Survey records the configuration that rarely changes: the directories in which the engine keeps its data, and the
-// cgroups that limit the whole node. It returns their limit in cores, 0 for none. Any goroutine may call it.
-func (m *Meter) Survey(engineDirs []string) (cpuLimit float64) {
+// cgroups that limit the whole node. It returns their limits in cores and bytes, 0 for none. Any goroutine may call it.
+func (m *Meter) Survey(engineDirs []string) (cpuLimit, memoryLimit float64) {
 	var e nodeCgroups
 	// A daemon that does not see the engine's data is in a container of its own, whose limits are not the node's.
 	if slices.ContainsFunc(engineDirs, func(dir string) bool { _, err := os.Stat(dir); return err == nil }) {
-		e, cpuLimit = findNodeCgroups(m.proc, m.cgroups)
+		e, cpuLimit, memoryLimit = findNodeCgroups(m.proc, m.cgroups)
 	}
 	m.engineDirs.Store(&engineDirs)
 	m.limitCgroups.Store(&e)
-	return cpuLimit
+	return cpuLimit, memoryLimit
 }
 
 // Sample returns what has been used since the last call. Rates are unknown in the first sample of a container.

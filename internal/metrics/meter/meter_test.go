@@ -172,11 +172,11 @@ func TestIdleReplicaIsReadLessOften(t *testing.T) {
 func TestNodeIsTheMachineOrItsEnclosure(t *testing.T) {
 	whole := usage.Node{
 		CPUs: known(2), Busy: known(1.5), Steal: known(0.5), ReplicaCPU: known(0), Waiting: known(0.5),
-		Memory: known(3 << 20), MemoryTotal: known(4 << 20),
+		Memory: known(3 << 20), MemoryTotal: known(4 << 20), Room: known(1<<20 + 2<<10),
 	}
 	enclosed := usage.Node{
 		CPUs: known(0.75), Busy: known(0.5), ReplicaCPU: known(0), Waiting: known(0.125),
-		Memory: known(4000), MemoryTotal: known(8192),
+		Memory: known(4000), MemoryTotal: known(8192), Room: known(8192 - 4000 + 4 + 2<<10),
 	}
 	for name, c := range map[string]struct {
 		init, limited, engineDir string
@@ -197,10 +197,11 @@ func TestNodeIsTheMachineOrItsEnclosure(t *testing.T) {
 				"proc/1/cgroup": "0::" + c.init, "proc/pressure/cpu": pressure(n * 1e6),
 				"proc/stat": fmt.Sprintf("cpu  %d 0 %d %d %[3]d 0 0 %d %[1]d 0\ncpu0 1\ncpu1 1\nintr 5 %[5]s",
 					n*150, n*50, n*50, n*100, strings.Repeat("0 ", 5000)),
-				"proc/meminfo": "MemTotal:       4096 kB\nMemFree:  1 kB\nMemAvailable:   1024 kB",
+				"proc/meminfo": "MemTotal:       4096 kB\nMemFree:  1 kB\nMemAvailable:   1024 kB\nSwapFree: 2 kB",
 			})
-			if limit := m.Survey([]string{k.dir + c.engineDir}); (limit == 0.75) != (c.want == enclosed) {
-				t.Errorf("%s: the limit is %v", name, limit)
+			cpus, memory := m.Survey([]string{k.dir + c.engineDir})
+			if limited := c.want == enclosed; (cpus == 0.75) != limited || (memory == 8192) != limited {
+				t.Errorf("%s: the limits are %v and %v", name, cpus, memory)
 			}
 			got = m.Sample(nil).Node
 		}
@@ -284,4 +285,33 @@ func FuzzParsers(f *testing.F) {
 		stalled(text)
 		(&sockets{listening: map[string]bool{}, established: map[string]int{}}).add(text)
 	})
+}
+
+func TestSwapIsRoomAsFarAsTheEnclosureMayUseIt(t *testing.T) {
+	const withoutSwap = 8192 - 4000 + 4
+	for name, c := range map[string]struct {
+		file, limit string
+		want        float64
+	}{
+		"v2, none":     {"cg/vm1/memory.swap.max", "0", withoutSwap},
+		"v2, some":     {"cg/vm1/memory.swap.max", "100", withoutSwap + 100},
+		"v2, any":      {"cg/vm1/memory.swap.max", "max", withoutSwap + 2048},
+		"v1, none":     {"cg/memory/vm1/memory.memsw.limit_in_bytes", "8192", withoutSwap},
+		"v1, too much": {"cg/memory/vm1/memory.memsw.limit_in_bytes", "81920", withoutSwap + 2048},
+	} {
+		mounts, group, init := mountsV2, groupV2("cg/vm1", 1, "max 100000", "8192"), "0::/vm1/host"
+		if strings.HasPrefix(name, "v1") {
+			mounts, group, init = mountsV1, groupV1("/vm1", 1, "-1", "8192"), inV1("/vm1/host")
+		}
+		k, m := newKernel(t, "net:[2]", mounts...)
+		k.write(group)
+		k.write(map[string]string{
+			c.file: c.limit, "proc/1/cgroup": init,
+			"proc/meminfo": "MemTotal: 4096 kB\nMemAvailable: 1024 kB\nSwapFree: 2 kB",
+		})
+		m.Survey([]string{k.dir})
+		if got := m.Sample(nil).Node.Room; got != known(c.want) {
+			t.Errorf("%s: the room is %v, want %v", name, got, c.want)
+		}
+	}
 }

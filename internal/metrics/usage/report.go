@@ -69,7 +69,7 @@ var (
 	})
 	mostOfNode = rowOf(Node{
 		CPUs: mostCores, Busy: mostCores, Steal: mostCores, ReplicaCPU: mostCores, Waiting: whole,
-		Memory: mostBytes, MemoryTotal: mostBytes,
+		Memory: mostBytes, MemoryTotal: mostBytes, Room: mostBytes,
 		DiskFree: mostBytes, DiskTotal: mostBytes, StateFree: mostBytes, StateTotal: mostBytes,
 	})
 )

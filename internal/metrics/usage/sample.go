@@ -76,6 +76,8 @@ type Node struct {
 	Waiting Value
 	// Memory leaves out the caches that the kernel can drop.
 	Memory, MemoryTotal Value
+	// Room is what further programs could get: the free memory, the page cache and the free swap.
+	Room Value `json:",omitzero"`
 	// DiskFree and DiskTotal describe the file system of the engine's data, StateFree and StateTotal that of the
 	// daemon's state directory.
 	DiskFree, DiskTotal, StateFree, StateTotal Value
@@ -100,7 +102,7 @@ func (r *Replica) fields() [columns]*Value {
 // fields is nil for the columns that a node does not need.
 func (n *Node) fields() [columns]*Value {
 	return [columns]*Value{&n.CPUs, &n.Busy, &n.Steal, &n.ReplicaCPU, &n.Waiting, &n.Memory, &n.MemoryTotal,
-		&n.DiskFree, &n.DiskTotal, &n.StateFree, &n.StateTotal}
+		&n.DiskFree, &n.DiskTotal, &n.StateFree, &n.StateTotal, &n.Room}
 }
 
 // Sample holds the metrics of a replica or of a node.
