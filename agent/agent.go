@@ -114,6 +114,8 @@ type Config struct {
 	DialContainer func(ctx context.Context, containerID string, pid int, port uint16) (net.Conn, error)
 	// ListenAddresses is normally [docker.ListenAddresses]. With it, a program on the wrong address is reported.
 	ListenAddresses func(pid int) (map[uint16][]netip.Addr, error)
+	// WatchResponses is normally sockdiag.WatchResponses. With it, an overloaded container is not stopped as unhealthy.
+	WatchResponses func(pid int) (end func() (responded bool), err error)
 	// Announce is normally the function [docker.Announce]. It may be nil.
 	Announce func(containerID string, pid int, addrs []netip.Addr) error
 	// Redirect is normally the function [docker.Redirect]. It may be nil.
@@ -384,6 +386,7 @@ func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 		Dial:          a.cfg.DialContainer,
 
 		ListenAddresses: a.cfg.ListenAddresses,
+		WatchResponses:  a.cfg.WatchResponses,
 		Announce:        a.cfg.Announce,
 		Redirect:        a.cfg.Redirect,
 		ForgetClosed:    a.cfg.ForgetClosed,

@@ -21,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
 	"github.com/miniswarm/miniswarm/internal/metrics/meter"
+	"github.com/miniswarm/miniswarm/internal/network/sockdiag"
 	"github.com/miniswarm/miniswarm/internal/stream/handshakequeue"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -114,7 +115,7 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 		return fmt.Errorf("cannot set up the routing mesh: %w", err)
 	}
 	m.mesh, cfg.Mesh, cfg.Listeners = mesh, m.node.metrics.Mesh(mesh), docker.Listeners
-	cfg.ListenAddresses = docker.ListenAddresses
+	cfg.ListenAddresses, cfg.WatchResponses = docker.ListenAddresses, sockdiag.WatchResponses
 	mesh.OnUnreachable(proxy.SetUnreachable)
 	cfg.WatchSilence = mesh.OnSilent
 	cfg.Names, cfg.WireGuard, cfg.Proxy = m.names, m.wireGuard, proxy

@@ -18,8 +18,6 @@ const (
 	heldCheckTime = time.Second
 	// maxHeldFailure limits how long a series of holds keeps an unhealthy container.
 	maxHeldFailure = 5 * time.Minute
-	// exitTimedOut is the engine's exit code for a check that has exceeded its timeout.
-	exitTimedOut = -1
 )
 
 // withoutHeldChecks returns a container's health, with its failures counted from the last one that a held connection
@@ -48,7 +46,7 @@ func (c *Controller) withoutHeldChecks(have container.InspectResponse) *containe
 // blocked, but that is no excuse for a container that has never worked.
 func (c *Controller) mayHaveBeenHeld(result *container.HealthcheckResult) bool {
 	anywhere, onNetwork := c.rt.Held(c.task, result.Start, result.End)
-	hung := result.ExitCode == exitTimedOut || result.End.Sub(result.Start) >= heldCheckTime
+	hung := result.ExitCode == healthcheck.ExitTimedOut || result.End.Sub(result.Start) >= heldCheckTime
 	if anywhere && hung {
 		return true
 	}

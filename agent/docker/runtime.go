@@ -61,6 +61,9 @@ type Runtime struct {
 	Listeners func(pid int) (map[uint16]int, error)
 	// ListenAddresses is normally the function [ListenAddresses]. If it is nil, no wrong address is reported.
 	ListenAddresses func(pid int) (map[uint16][]netip.Addr, error)
+	// WatchResponses is normally the function sockdiag.WatchResponses. If it is nil, every timeout of a health check
+	// counts.
+	WatchResponses func(pid int) (end func() (responded bool), err error)
 	// Dial connects to a port of a running container. It is needed with Listeners, to check readiness.
 	Dial func(ctx context.Context, containerID string, pid int, port uint16) (net.Conn, error)
 	// Announce is normally the function [Announce]. It may be nil.

@@ -55,11 +55,7 @@ const acceptLimit = 2 * time.Second
 // them. waitForAccepts returns early when ctx ends, and if the kernel does not tell.
 func (c *Controller) waitForAccepts(ctx context.Context) {
 	st, _ := c.Status()
-	shared := slices.ContainsFunc(c.task.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
-		name, ok := bridges.Predefined(a.Network)
-		return ok && container.NetworkMode(name).IsHost() // the table has listeners of other programs too
-	})
-	if c.rt.Listeners == nil || st.PID == 0 || shared {
+	if c.rt.Listeners == nil || st.PID == 0 || c.sharesSockets() {
 		return
 	}
 	limit := time.NewTimer(acceptLimit)
@@ -85,6 +81,14 @@ func (c *Controller) waitForAccepts(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// sharesSockets reports whether the container is on the host's network, which has the sockets of other programs too.
+func (c *Controller) sharesSockets() bool {
+	return slices.ContainsFunc(c.task.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
+		name, ok := bridges.Predefined(a.Network)
+		return ok && container.NetworkMode(name).IsHost()
+	})
 }
 
 // forgetClosed removes the closed connections to a running container from conntrack. After a failure the engine

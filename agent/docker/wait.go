@@ -15,9 +15,9 @@ import (
 var errRestarted = errors.New("the container was restarted")
 
 // Wait waits until the container has exited. It returns nil for exit code 0, and an [ExitError] otherwise. It stops a
-// container that becomes unhealthy. While the engine is gone, it watches the container's process. For the duration of
-// the wait, background goroutines maintain the container's NAT rules, announce its addresses, and report changes of its
-// listening ports.
+// container that becomes unhealthy, unless it is only overloaded (overload.go). While the engine is gone, it watches
+// the container's process. For the duration of the wait, background goroutines maintain the container's NAT rules,
+// announce its addresses, and report changes of its listening ports.
 //
 // A container that was restarted before its exit was seen keeps its task. It has a new network namespace, so the
 // background work begins again.
@@ -57,6 +57,8 @@ func (c *Controller) waitForExit(ctx context.Context) error {
 	}
 	sub := c.rt.Watcher.Subscribe(c.task.ID)
 	defer sub.Close()
+	var load overload
+	defer load.endWatch()
 	for {
 		epoch, reported := c.rt.Watcher.Epoch(), c.ExposedPorts()
 		have, err := c.inspect(ctx)
@@ -73,7 +75,8 @@ func (c *Controller) waitForExit(ctx context.Context) error {
 		if c.canReportStatus() && !slices.Equal(reported, c.ExposedPorts()) {
 			c.reportStatus() // an older agent has started the container
 		}
-		failsRequiredCheck := healthcheck.Status(have) == container.Unhealthy && c.mustStayHealthy()
+		spared := c.spares(&load, have)
+		failsRequiredCheck := healthcheck.Status(have) == container.Unhealthy && c.mustStayHealthy() && !spared
 		if failsRequiredCheck || c.wasUnhealthy() {
 			return c.drainAndStop(ctx)
 		}

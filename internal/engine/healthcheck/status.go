@@ -8,8 +8,10 @@ import (
 )
 
 const (
-	// defaultRetries is the engine's.
-	defaultRetries = 3
+	// defaultRetries and defaultTimeout are the engine's.
+	defaultRetries, defaultTimeout = 3, 30 * time.Second
+	// ExitTimedOut is the engine's exit code for a check that has exceeded its timeout.
+	ExitTimedOut = -1
 	// probePoll is how often a container is inspected between a pause and the result of its health check.
 	probePoll = 500 * time.Millisecond
 )
@@ -40,6 +42,18 @@ func Retries(have container.InspectResponse) int {
 		return check.Retries
 	}
 	return defaultRetries
+}
+
+// TimedOut reports whether the engine has ended the last check at its timeout. A check that it could not start has the
+// same exit code.
+func TimedOut(have container.InspectResponse) bool {
+	h, check := have.State.Health, have.Config.Healthcheck
+	if h == nil || check == nil || len(h.Log) == 0 {
+		return false
+	}
+	last := h.Log[len(h.Log)-1]
+	return last != nil && last.ExitCode == ExitTimedOut &&
+		last.End.Sub(last.Start) >= cmp.Or(check.Timeout, defaultTimeout)
 }
 
 // PollTimer returns nil unless the container must be polled. Checks that fail after a pause do not change the status,

@@ -33,6 +33,8 @@ type Socket struct {
 	State State
 	// Local is an IPv6 address for every IPv6 socket.
 	Local netip.AddrPort
+	// Peer is the address of the other end.
+	Peer netip.Addr
 	// Backlog is the number of connections that a listener has not accepted.
 	Backlog int
 	// Cookie identifies the socket.
@@ -88,13 +90,14 @@ func (c *Conn) List(states ...State) (sockets []Socket, err error) {
 
 // parse reads an inet_diag_msg and its attributes.
 func parse(message []byte) Socket {
-	addr := netip.AddrFrom16([16]byte(message[8:]))
+	addr, peer := netip.AddrFrom16([16]byte(message[8:])), netip.AddrFrom16([16]byte(message[24:]))
 	if message[0] == familyIPv4 {
-		addr = netip.AddrFrom4([4]byte(message[8:]))
+		addr, peer = netip.AddrFrom4([4]byte(message[8:])), netip.AddrFrom4([4]byte(message[24:]))
 	}
 	s := Socket{
 		State:   State(message[1]),
 		Local:   netip.AddrPortFrom(addr, binary.BigEndian.Uint16(message[4:])),
+		Peer:    peer,
 		Cookie:  binary.NativeEndian.Uint64(message[44:]),
 		Backlog: int(binary.NativeEndian.Uint32(message[56:])),
 	}

@@ -33,6 +33,7 @@ var (
 	warmupStatus = flag.Int("warmup-status", http.StatusServiceUnavailable, "see -warmup")
 	delay        = flag.Duration("delay", 0, "delay every response")
 	cold         = flag.Duration("cold", 0, "delay a user agent's first request after it was idle for twice as long")
+	serial       = flag.Bool("serial", false, "serve one request at a time, and none after one for /deadlock")
 	hangAfter    = flag.Int64("hang-after", -1, "hang after this many requests")
 	host         = flag.String("host", "", "reject host names without this prefix")
 	backend      = flag.String("backend", "", "pass on the status of this address")
@@ -91,13 +92,34 @@ func listen() {
 		}
 		s.status.Store(code)
 	})
+	var handler http.Handler = http.DefaultServeMux
+	if *serial {
+		handler = serialize(handler)
+	}
 	for port := range strings.SplitSeq(*ports, ",") {
 		if *record {
 			go recordAt(port)
 		} else if port != "" {
-			go func() { log.Fatal(http.ListenAndServe(net.JoinHostPort(*bind, port), nil)) }()
+			go func() { log.Fatal(http.ListenAndServe(net.JoinHostPort(*bind, port), handler)) }()
 		}
 	}
+}
+
+// serialize gives all requests one queue, also those of the health check.
+func serialize(next http.Handler) http.Handler {
+	worker := make(chan struct{}, 1)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case worker <- struct{}{}:
+		case <-r.Context().Done():
+			respond(w, http.StatusServiceUnavailable)
+			return
+		}
+		if r.URL.Path != "/deadlock" {
+			next.ServeHTTP(w, r)
+			<-worker
+		}
+	})
 }
 
 func recordAt(port string) {
