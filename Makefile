@@ -82,7 +82,7 @@ check-readme:
 	scripts/fresh-machine.sh
 
 # The release from which the virtual machines upgrade, packaged by its own Makefile.
-export OLD_PACKAGE = /var/lib/miniswarm-releases/30e72a3a.deb
+export OLD_PACKAGE = /var/lib/miniswarm-releases/d2f4ce09.deb
 /var/lib/miniswarm-releases/%.deb:
 	work=$$(mktemp -d) && trap 'rm -rf "$$work"' EXIT && git archive $* | tar -x -C "$$work" && \
 		$(MAKE) -C "$$work" packages ARCHS=amd64 CLIENTS= COMMIT=+$* SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct $*) && \

@@ -62,7 +62,7 @@ func TestReleasedFormats(t *testing.T) {
 func TestReleasedBackups(t *testing.T) {
 	t.Parallel()
 	for _, commit := range []string{
-		"ab99e912", "7eaade2a", "ad0ced6d", "0a9e312a", "9276f4d1", "075d2c46", "3b4cba4d", "30e72a3a",
+		"ab99e912", "7eaade2a", "ad0ced6d", "0a9e312a", "9276f4d1", "075d2c46", "3b4cba4d", "30e72a3a", "d2f4ce09",
 	} {
 		n := newNode(t, withoutEngine)
 		n.dialSurvivor = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }

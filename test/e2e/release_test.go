@@ -38,7 +38,7 @@ const level7Release = "3b4cba4d"
 const level8Release = "30e72a3a"
 
 // latestRelease is the commit from which most users upgrade.
-const latestRelease = level8Release
+const latestRelease = "d2f4ce09"
 
 // releasedBinary returns the command of an earlier commit. A script builds it beforehand, because a compiler beside the
 // labs would starve their daemons.
@@ -89,7 +89,8 @@ func TestUpgradeFromLevel4Release(t *testing.T) { testUpgradeFrom(t, level4Relea
 func TestUpgradeFromLevel5Release(t *testing.T) { testUpgradeFrom(t, level5Release, "0.6") }
 func TestUpgradeFromLevel6Release(t *testing.T) { testUpgradeFrom(t, level6Release, "0.7") }
 func TestUpgradeFromLevel7Release(t *testing.T) { testUpgradeFrom(t, level7Release, "0.8") }
-func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease, "0.9") }
+func TestUpgradeFromLevel8Release(t *testing.T) { testUpgradeFrom(t, level8Release, "0.9") }
+func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease, "0.10") }
 
 // testUpgradeFrom upgrades a cluster of a release node by node. No request fails and no container restarts. After each
 // step, all nodes take part in an update, whichever version leads.
@@ -103,7 +104,7 @@ func testUpgradeFrom(t *testing.T, commit, number string) {
 		c.downgrade(t, host, old, commit)
 		addrs = append(addrs, c.addr(host, 80))
 	}
-	if commit == latestRelease {
+	if commit == latestRelease || commit == level8Release {
 		c.miniswarm(t, "vm1", "init", "--advertise-addr", "eth0")
 	} else { // before 0.9, a daemon cannot ask the leader to wait for its restart
 		c.miniswarm(t, "vm1", "init", "--advertise-addr", "eth0", "--dispatcher-heartbeat", "20s")

@@ -15,7 +15,7 @@ import (
 )
 
 // Number is the version of this source. The Makefile reads it, too.
-const Number = "0.10"
+const Number = "0.11"
 
 // pseudoVersion matches the time and the commit with which Go names a module that has no tag.
 var pseudoVersion = regexp.MustCompile(`\d{14}-([0-9a-f]{8})`)
