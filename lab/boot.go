@@ -62,8 +62,14 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 		}
 		return h, failure
 	}
+	if err := l.limitMemory(h); err != nil {
+		return h, fmt.Errorf("host %s did not get its memory limit: %w", h.Name, err)
+	}
 	if err := l.limitCapacity(h); err != nil {
-		return h, fmt.Errorf("host %s did not get its capacity of %v CPUs: %w", h.Name, l.opts.CPUs, err)
+		return h, fmt.Errorf("host %s did not get its capacity of %v CPUs: %w", h.Name, l.opts.CPUs+l.opts.HostCPUs, err)
+	}
+	if err := l.makeUnits(h); err != nil {
+		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
 	}
 	if err := l.fabric().plug(ctx, h); err != nil {
 		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
@@ -89,6 +95,16 @@ func (l *Lab) startInit(ctx context.Context, h *hostRecord) (*os.File, error) {
 	cmd.Env = l.environment()
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.ExtraFiles = []*os.File{signal}
+	if l.opts.DiskSpeed != (DiskSpeed{}) {
+		connection, mounted, err := l.startDiskServer(*h, log)
+		if err != nil {
+			ready.Close()
+			return nil, err
+		}
+		defer connection.Close()
+		defer mounted.Close()
+		cmd.Args, cmd.ExtraFiles = append(cmd.Args, "fuse"), append(cmd.ExtraFiles, connection, mounted)
+	}
 	cmd.SysProcAttr = hostAttr()
 	var saveErr error
 	if _, err := l.startRecorded(cmd, func(p process) error {
@@ -112,7 +128,7 @@ func (l *Lab) startInit(ctx context.Context, h *hostRecord) (*os.File, error) {
 func (l *Lab) writeHostFiles(h hostRecord) error {
 	upper := l.path(h.Name, "etc", "upper")
 	for _, dir := range []string{filepath.Join(upper, "docker"), l.path(h.Name, "etc", "work"),
-		l.path(h.Name, "docker"), l.path(h.Name, stateDir)} {
+		l.path(h.Name, "docker"), l.path(h.Name, stateDir), l.path(h.Name, programsDir)} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return err
 		}
@@ -152,16 +168,20 @@ func (l *Lab) startEngine(ctx context.Context, h hostRecord) error {
 		if err := awaitEngineReaped(ctx, h); err != nil {
 			return fmt.Errorf("cannot start the engine on %s: %w", h.Name, err)
 		}
-		args := append(engineCommand(h.EngineDir, l.opts.EngineEnv),
+		programs, err := l.ownEngine(ctx, h)
+		if err != nil {
+			return fmt.Errorf("cannot start the engine on %s: %w", h.Name, err)
+		}
+		args := append(engineCommand(programs, l.opts.EngineEnv),
 			"--host", "unix://"+l.path(h.Name, engineSocket), "--host", "unix:///run/docker.sock",
 			"--data-root", l.path(h.Name, "docker"), "--exec-root", "/run/docker", "--pidfile", enginePIDFile,
 			"--insecure-registry", l.subnet.String(),
-			"--exec-opt", "native.cgroupdriver=cgroupfs", "--cgroup-parent", hostGroup(l.dir, h.Name),
+			"--exec-opt", "native.cgroupdriver=cgroupfs", "--cgroup-parent", l.containersGroup(h),
 		)
 		if usesContainerdStore(engineVersion(ctx, h.EngineDir), l.path(h.Name, "docker"), l.opts.EngineArgs) {
 			args = append(args, "--feature", "containerd-snapshotter=true")
 		}
-		p, err := l.spawn(ctx, h, engineLog, append(args, l.opts.EngineArgs...))
+		p, err := l.spawn(ctx, h, engineUnit, engineLog, append(args, l.opts.EngineArgs...))
 		if err != nil {
 			return fmt.Errorf("cannot start the engine on %s: %w", h.Name, err)
 		}
@@ -175,7 +195,10 @@ func (l *Lab) startEngine(ctx context.Context, h hostRecord) error {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, timeoutCause(engineTimeout))
 	defer cancel()
-	return l.waitForAPI(ctx, h.Engine, "engine", h.Name, engineSocket, engineLog)
+	if err := l.waitForAPI(ctx, h.Engine, "engine", h.Name, engineSocket, engineLog); err != nil {
+		return err
+	}
+	return l.separateContainerd(h)
 }
 
 // enginePIDFile is a path inside a host.
@@ -210,11 +233,6 @@ func (l *Lab) startDaemon(ctx context.Context, h hostRecord) error {
 
 func (l *Lab) daemonUp(ctx context.Context, h hostRecord) error {
 	if !h.Daemon.alive() {
-		args := []string{
-			l.opts.MiniswarmBinary, "daemon",
-			"--engine", "unix://" + l.path(h.Name, engineSocket), "--socket", l.path(h.Name, daemonSocket),
-			"--state-dir", l.path(h.Name, stateDir),
-		}
 		if _, err := os.Stat(l.opts.MiniswarmBinary); err != nil {
 			return withHint(fmt.Errorf("cannot start the miniswarm daemon on %s: %w", h.Name, err),
 				"The lab was created with the miniswarm binary at that path. Put it back, then try again.")
@@ -222,12 +240,21 @@ func (l *Lab) daemonUp(ctx context.Context, h hostRecord) error {
 		if err := l.awaitStateLock(ctx, h); err != nil {
 			return fmt.Errorf("cannot start the miniswarm daemon on %s: %w", h.Name, err)
 		}
+		binary, err := l.ownMiniswarm(ctx, h)
+		if err != nil {
+			return fmt.Errorf("cannot start the miniswarm daemon on %s: %w", h.Name, err)
+		}
+		args := []string{
+			binary, "daemon",
+			"--engine", "unix://" + l.path(h.Name, engineSocket), "--socket", l.path(h.Name, daemonSocket),
+			"--state-dir", l.path(h.Name, stateDir),
+		}
 		// On a cloud's network, and on a host that was moved, the daemon must find its address by itself.
 		if l.opts.Network != networkCloud && !h.Home.IsValid() {
 			args = append(args, "--listen-addr", netip.AddrPortFrom(h.Addr, clusterPort).String(), "--advertise-addr",
 				h.Addr.String())
 		}
-		p, err := l.spawnWithClock(ctx, h, daemonLog, append(args, l.opts.DaemonArgs...))
+		p, err := l.spawnWithClock(ctx, h, daemonUnit, daemonLog, append(args, l.opts.DaemonArgs...))
 		if err != nil {
 			return fmt.Errorf("cannot start the miniswarm daemon on %s: %w", h.Name, err)
 		}
@@ -265,10 +292,10 @@ func (l *Lab) awaitStateLock(ctx context.Context, h hostRecord) error {
 }
 
 // spawn starts a program inside a host as a child of the host's first process, its output appended to a log.
-func (l *Lab) spawn(ctx context.Context, h hostRecord, log string, argv []string) (process, error) {
+func (l *Lab) spawn(ctx context.Context, h hostRecord, u unit, log string, argv []string) (process, error) {
 	args := append([]string{"-t", strconv.Itoa(h.Init.PID), "-m", "-u", "-i", "-n", "-p", "--",
 		"/bin/sh", "-c", `cd /; log=$1; shift; setsid "$@" </dev/null >>"$log" 2>&1 & echo $!`, "sh",
-		l.path(h.Name, log)}, argv...)
+		l.path(h.Name, log)}, l.inUnit(h, u, argv)...)
 	path, err := lookTool("nsenter")
 	if err != nil {
 		return process{}, err

@@ -1,6 +1,6 @@
 #!/bin/sh
 # shellcheck shell=dash
-# The first process of a lab host, started in new mount, pid, net, uts and ipc namespaces: boot.sh NAME DIR
+# The first process of a lab host, started in new mount, pid, net, uts and ipc namespaces: boot.sh NAME DIR [fuse]
 # It makes the namespaces look like a host of their own, says "ready" on descriptor 3, and then stays, as pid 1,
 # the parent of whoever lost theirs. Killing it ends every process of the host.
 set -eu
@@ -38,8 +38,15 @@ mount -t overlay -o "lowerdir=/etc,upperdir=$dir/etc/upper,workdir=$dir/etc/work
 # syncs, and not every five seconds, so that what a power cut loses does not depend on the moment.
 if [ -e "$dir/miniswarm.img" ]; then
 	mkdir -p "$dir/disk"
-	mount -o loop,commit=600 "$dir/miniswarm.img" "$dir/disk"
-	for sub in miniswarm docker; do
+	options=loop,commit=600
+	# A disk with a speed is served on descriptor 4. Closing 5 tells its server to begin.
+	if [ "${3:-}" = fuse ]; then
+		mount -i -c -t fuse -o fd=4,rootmode=100600,user_id=0,group_id=0 lab-disk "$dir/miniswarm.img"
+		exec 4>&- 5>&-
+		options=$options,noinit_itable # that would keep the disk busy
+	fi
+	mount -t ext4 -o "$options" "$dir/miniswarm.img" "$dir/disk"
+	for sub in miniswarm docker bin; do
 		if [ -d "$dir/disk/$sub" ]; then mount --bind "$dir/disk/$sub" "$dir/$sub"; fi
 	done
 fi

@@ -23,7 +23,7 @@ const groupsRoot = "/miniswarm-lab"
 // labGroup returns the parent cgroup of all hosts of the lab in dir.
 func labGroup(dir string) string { return filepath.Join(groupsRoot, labID(dir)) }
 
-// hostGroup returns the cgroup below which a host's engine creates its containers.
+// hostGroup returns the cgroup that has all groups of a host.
 func hostGroup(dir, host string) string { return filepath.Join(labGroup(dir), host) }
 
 // removeCgroups removes a cgroup and its descendants, after their processes have exited.

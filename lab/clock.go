@@ -51,12 +51,12 @@ func (l *Lab) setClock(ctx context.Context, host string, to time.Duration) error
 const clockTimeout = 5 * time.Second
 
 // spawnWithClock is spawn for a program that must have the host's clock from its beginning.
-func (l *Lab) spawnWithClock(ctx context.Context, h hostRecord, log string, argv []string) (process, error) {
+func (l *Lab) spawnWithClock(ctx context.Context, h hostRecord, u unit, log string, argv []string) (process, error) {
 	if h.Ahead == 0 {
-		return l.spawn(ctx, h, log, argv)
+		return l.spawn(ctx, h, u, log, argv)
 	}
 	// The shell stops itself, so that the clock can be changed at the moment when it becomes the program.
-	p, err := l.spawn(ctx, h, log, append([]string{"/bin/sh", "-c", `kill -STOP $$; exec "$@"`, "sh"}, argv...))
+	p, err := l.spawn(ctx, h, u, log, append([]string{"/bin/sh", "-c", `kill -STOP $$; exec "$@"`, "sh"}, argv...))
 	if err != nil {
 		return p, err
 	}

@@ -41,7 +41,7 @@ func (l *Lab) prepareDisk(ctx context.Context, h hostRecord) error {
 	defer os.RemoveAll(content)
 	dirs := []string{stateDir}
 	if l.opts.EngineOnDisk {
-		dirs = append(dirs, "docker")
+		dirs = append(dirs, "docker", programsDir)
 	}
 	for _, dir := range dirs {
 		if err := os.MkdirAll(filepath.Join(content, dir), 0o755); err != nil {
@@ -84,7 +84,8 @@ func (l *Lab) loseUnsynced(h hostRecord) error {
 	if err := errors.Join(signalProcess(h.Daemon, sigStop), signalProcess(h.Engine, sigStop)); err != nil {
 		return err
 	}
-	return shutDownDisk(innerPath(h, l.path(h.Name, stateDir)), l.path(h.Name, diskFile))
+	// With Options.DiskSpeed, the host sees another file at the path of the image.
+	return shutDownDisk(innerPath(h, l.path(h.Name, stateDir)), innerPath(h, l.path(h.Name, diskFile)))
 }
 
 // FillDisk fills the file system of the daemon's state directory. The lab needs Options.DiskMiB for it. FreeDisk ends

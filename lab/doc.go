@@ -14,6 +14,11 @@
 // The bridge has its own namespace. The machine's firewall would otherwise filter bridged frames where br_netfilter is
 // loaded. Removing the namespace removes all ports of the bridge.
 //
+// # Small hosts
+//
+// Options.Memory, Options.HostCPUs and Options.DiskSpeed make each host a small machine. They outlast faults and
+// reboots. The limits are those of one cgroup, which has the host's containers, and a group for each of its programs.
+//
 // # Failure injection
 //
 //   - Power failure: [Lab.Fail] removes the network port first, so that no peer receives a FIN or RST from dying
@@ -25,7 +30,7 @@
 //     [Lab.PauseDaemon] and [Lab.PauseEngine] stop it with SIGSTOP. [Lab.Pause] freezes the whole host, [Lab.Starve]
 //     limits its CPU time. [Lab.Resume] ends them.
 //   - Disk, where the daemon's state has its own file system (Options.DiskMiB): [Lab.FillDisk] until [Lab.FreeDisk],
-//     and [Lab.HangDisk] until [Lab.Resume]. In [Lab.Fail], it loses what was not synced.
+//     and [Lab.HangDisk] or [Lab.SlowDisk] until [Lab.Resume]. In [Lab.Fail], it loses what was not synced.
 //   - [Lab.Move] changes a host's address, [Lab.Copy] clones a host, [Lab.SetClock] changes the date that a daemon
 //     sees.
 //

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -56,9 +57,16 @@ func (l *Lab) Exec(ctx context.Context, host string, argv []string, io Stdio) er
 	if err != nil {
 		dir = "/"
 	}
+	command := slices.Clone(argv)
+	if l.opts.small() && l.isMiniswarm(argv[0]) {
+		if command[0], err = l.ownMiniswarm(ctx, h); err != nil {
+			return fmt.Errorf("%s on %s: %w", argv[0], host, err)
+		}
+	}
+	command = l.inUnit(h, loginUnit, command)
 	cmd := exec.CommandContext(ctx, path,
 		append([]string{"-t", strconv.Itoa(h.Init.PID), "-m", "-u", "-i", "-n", "-p", "--",
-			"/bin/sh", "-c", `cd "$1" 2>/dev/null || cd /; shift; exec "$@"`, "sh", dir}, argv...)...)
+			"/bin/sh", "-c", `cd "$1" 2>/dev/null || cd /; shift; exec "$@"`, "sh", dir}, command...)...)
 	cmd.Env = append(append(callerEnv(), noPublicCA), env...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = io.In, io.Out, io.Err
 	// A group of its own lets a cancelled command take its children along. At a terminal the command has to stay

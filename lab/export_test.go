@@ -16,3 +16,9 @@ func CPUStat(dir, host string) string {
 	root, _ := hierarchy("cpu")
 	return filepath.Join(root, hostGroup(dir, host), "cpu.stat")
 }
+
+// Cgroup returns a host's cgroup for a controller, its directory, and whether that is one of cgroup v2.
+func Cgroup(dir, host, controller string) (group, at string, unified bool) {
+	root, unified := hierarchy(controller)
+	return hostGroup(dir, host), filepath.Join(root, hostGroup(dir, host)), unified
+}

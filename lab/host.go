@@ -146,13 +146,13 @@ func (l *Lab) Fail(ctx context.Context, host string) error {
 		if err := l.fabric().unplug(ctx, h); err != nil {
 			return withHint(fmt.Errorf("host %s was not turned off: %w", host, err), "Repeat the command.")
 		}
-		thawed := endFaults(ctx, l.dir, h, 0)
+		thawed := endFaults(ctx, l.dir, h)
 		kept := l.loseUnsynced(h)
 		if err := errors.Join(thawed, thawContainers(l.dir, h), h.Init.kill(ctx)); err != nil {
 			return withHint(fmt.Errorf("host %s is disconnected, but may still be running: %w", host, err),
 				"Repeat the command.")
 		}
-		if err := removeCgroups(ctx, hostGroup(l.dir, host)); err != nil {
+		if err := errors.Join(l.dropPageCache(h), removeCgroups(ctx, hostGroup(l.dir, host))); err != nil {
 			return fmt.Errorf("host %s is off, but not cleaned up: %w; repeat the command", host, err)
 		}
 		if err := l.updateHost(ctx, host, func(h *hostRecord) {

@@ -247,6 +247,7 @@ func reserve(ctx context.Context, opts Options, say progressFunc) (*Lab, error) 
 		os.RemoveAll(staging),
 		os.Mkdir(staging, 0o755),
 		os.WriteFile(filepath.Join(staging, bootFile), bootScript, 0o755),
+		os.WriteFile(filepath.Join(staging, runcFile), runcScript, 0o755),
 		writeRecord(staging, r),
 	)
 	if err == nil {
@@ -351,7 +352,7 @@ func removeAll(ctx context.Context, dir string) error {
 		recorded = append(recorded, r.Registry)
 		for _, h := range r.Hosts {
 			// Processes that are frozen or wait for a blocked disk cannot end.
-			errs = append(errs, endFaults(ctx, dir, h, 0), thawContainers(dir, h))
+			errs = append(errs, endFaults(ctx, dir, h), thawContainers(dir, h))
 			recorded = append(recorded, h.Init)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
+
+	"github.com/docker/go-units"
 )
 
 // DefaultRoot is the directory below which labs live when no other is named.
@@ -49,10 +51,21 @@ type Options struct {
 	DiskMiB int
 	// EngineOnDisk puts the engine's images, containers and volumes on that file system too.
 	EngineOnDisk bool
+	// DiskSpeed is the speed of that file system's disk, such as CloudDisk. SlowDisk needs one.
+	DiskSpeed DiskSpeed `json:",omitzero"`
 
 	// CPUs is the capacity of each host, such as 0.5: its containers together get that many CPUs, and its node
 	// reports them. With 0, each host has all of the machine's.
 	CPUs float64
+	// HostCPUs is like CPUs, but covers all that runs on a host. Engine, containerd, daemon and each container have the
+	// same weight, as with systemd.
+	HostCPUs float64 `json:",omitempty"`
+	// Memory is the bytes of memory for all that runs on a host, including the pages of its programs and files. Such a
+	// host has no swap. With 0, each host has all of the machine's.
+	//
+	// With Memory or HostCPUs, a host runs its own copy of the engine and of MiniswarmBinary, about 250 MiB.
+	// EngineOnDisk puts it on the host's disk.
+	Memory int64 `json:",omitempty"`
 
 	// Engine is a directory with dockerd and, if they are not to be the machine's, containerd and runc; or a version
 	// below EnginesDir, such as 28.5. Empty means the machine's own engine.
@@ -102,8 +115,18 @@ func (o Options) complete() (Options, error) {
 	if o.EngineOnDisk && o.DiskMiB == 0 {
 		return o, fmt.Errorf("lab %s: the hosts have no disk for the engine; give its size with --disk", o.Name)
 	}
-	if most := runtime.NumCPU(); o.CPUs != 0 && !(o.CPUs >= minCPUs && o.CPUs <= float64(most)) {
-		return o, fmt.Errorf("a host cannot have %v CPUs on this machine: use %v to %d", o.CPUs, minCPUs, most)
+	if o.DiskSpeed != (DiskSpeed{}) && o.DiskMiB == 0 {
+		return o, fmt.Errorf("lab %s: the option DiskSpeed needs DiskMiB", o.Name)
+	}
+	if o.CPUs != 0 && o.HostCPUs != 0 {
+		return o, fmt.Errorf("lab %s: the options CPUs and HostCPUs exclude each other", o.Name)
+	}
+	if cpus, most := o.CPUs+o.HostCPUs, runtime.NumCPU(); cpus != 0 && !(cpus >= minCPUs && cpus <= float64(most)) {
+		return o, fmt.Errorf("a host cannot have %v CPUs on this machine: use %v to %d", cpus, minCPUs, most)
+	}
+	if o.Memory != 0 && o.Memory < minMemory {
+		return o, fmt.Errorf("a host cannot run with %s of memory: use at least %s",
+			units.BytesSize(float64(o.Memory)), units.BytesSize(minMemory))
 	}
 	if !o.NoDaemon && o.MiniswarmBinary == "" {
 		return o, fmt.Errorf("lab %s: no miniswarm binary; set Options.MiniswarmBinary or Options.NoDaemon", o.Name)

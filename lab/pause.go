@@ -81,6 +81,12 @@ func (l *Lab) Starve(ctx context.Context, host string, cpus float64) error {
 		if err != nil {
 			return err
 		}
+		if inner := l.containersGroup(h); inner != hostGroup(l.dir, h.Name) {
+			// The new limit replaces the capacity. cgroup v1 would refuse it below that of a group inside.
+			if err := limitCPU(filepath.Join(at, filepath.Base(inner)), unified, 0); err != nil {
+				return err
+			}
+		}
 		if err := limitCPU(at, unified, quota); err != nil {
 			return err
 		}
@@ -89,14 +95,14 @@ func (l *Lab) Starve(ctx context.Context, host string, cpus float64) error {
 	})
 }
 
-// Resume ends Pause, PauseDaemon, PauseEngine, Starve, HangDisk and SetClock.
+// Resume ends Pause, PauseDaemon, PauseEngine, Starve, HangDisk, SlowDisk and SetClock.
 func (l *Lab) Resume(ctx context.Context, host string) error {
 	return l.locked(ctx, host, func() error {
 		h, err := l.running(host)
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(endFaults(ctx, l.dir, h, l.opts.CPUs), signalProcess(h.Daemon, sigCont),
+		if err := errors.Join(endFaults(ctx, l.dir, h), l.setCapacity(h), signalProcess(h.Daemon, sigCont),
 			signalProcess(h.Engine, sigCont)); err != nil {
 			return withHint(fmt.Errorf("cannot resume host %s, so some faults may remain: %w", host, err),
 				"Repeat the command.")
@@ -151,15 +157,15 @@ func (l *Lab) injectFault(ctx context.Context, host, fault string, do func(conte
 }
 
 // endFaults thaws the processes of a host and ends limits and blocked disks, so that the processes run or can be
-// killed. The host keeps a capacity of cpus, unless that is 0.
-func endFaults(ctx context.Context, dir string, h hostRecord, cpus float64) error {
-	var errs []error
+// killed.
+func endFaults(ctx context.Context, dir string, h hostRecord) error {
+	errs := []error{unlessMissing(os.Remove(filepath.Join(dir, h.Name, slowFile)))}
 	if h.Init.alive() && slices.Contains(h.Faults, diskHangs) {
 		errs = append(errs, freezeFilesystem(innerPath(h, filepath.Join(dir, h.Name, stateDir)), false))
 	}
 	for controller, free := range map[string]func(at string, unified bool) error{
 		"freezer": func(at string, unified bool) error { return freeze(ctx, at, unified, false) },
-		"cpu":     func(at string, unified bool) error { return limitCPU(at, unified, quotaOf(cpus)) },
+		"cpu":     func(at string, unified bool) error { return limitCPU(at, unified, 0) },
 	} {
 		root, unified := hierarchy(controller)
 		at := filepath.Join(root, hostGroup(dir, h.Name))
@@ -204,38 +210,43 @@ func hierarchy(controller string) (root string, unified bool) {
 	return filepath.Join(cgroupRoot, controller), false
 }
 
-// ownGroup is the cgroup of a host's processes, beside those of its containers.
+// ownGroup is the cgroup of a host's processes that are in no unit, beside those of its containers.
 const ownGroup = "host"
 
 // makeCgroup creates the cgroup of a host with ownGroup in it, and returns the host's.
 func (l *Lab) makeCgroup(h hostRecord, controller string) (at string, unified bool, err error) {
 	root, unified := hierarchy(controller)
 	at = filepath.Join(root, hostGroup(l.dir, h.Name))
-	if err := os.MkdirAll(filepath.Join(at, ownGroup), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(root, l.containersGroup(h), ownGroup), 0o755); err != nil {
 		hint := "This needs writable cgroups in " + cgroupRoot + "."
 		if errors.Is(err, syscall.EAGAIN) {
 			hint = "This machine allows no more cgroups. Raise cgroup.max.descendants or cgroup.max.depth."
 		}
 		return "", false, withHint(fmt.Errorf("create the cgroup of the host: %w", err), hint)
 	}
-	if unified && controller == "cpu" { // the freezer is always there
-		for _, parent := range []string{root, filepath.Join(root, groupsRoot), filepath.Dir(at)} {
-			if err := os.WriteFile(filepath.Join(parent, "cgroup.subtree_control"), []byte("+cpu"), 0); err != nil {
-				return "", false, withHint(fmt.Errorf("enable the cgroup CPU controller: %w", err),
-					"Containers often do not allow that; a CPU limit then needs a virtual or real machine.")
+	if unified && controller != "freezer" { // the freezer is always there
+		for _, parent := range []string{root, filepath.Join(root, groupsRoot), filepath.Dir(at), at} {
+			control := filepath.Join(parent, "cgroup.subtree_control")
+			if err := os.WriteFile(control, []byte("+"+controller), 0); err != nil {
+				return "", false, withHint(fmt.Errorf("enable the cgroup controller %s: %w", controller, err),
+					"Containers often do not allow that; this limit then needs a virtual or real machine.")
 			}
 		}
 	}
 	return at, unified, nil
 }
 
-// moveToCgroup moves the processes of a host that are in no container into a cgroup beside those of the
-// containers. It returns the group that contains all of them.
+// moveToCgroup moves the processes of a host that are outside its cgroup into one beside those of the containers. It
+// returns the group that contains all of them.
 func (l *Lab) moveToCgroup(ctx context.Context, h hostRecord, controller string) (at string, unified bool, err error) {
 	if at, unified, err = l.makeCgroup(h, controller); err != nil {
 		return "", false, err
 	}
-	own := filepath.Join(at, ownGroup)
+	root, _ := hierarchy(controller)
+	own := filepath.Join(root, l.containersGroup(h), ownGroup)
+	if l.opts.small() && (unified || slices.Contains(l.opts.unitControllers(), controller)) {
+		return at, unified, nil // they are in their units
+	}
 	space, err := os.Readlink(filepath.Join("/proc", strconv.Itoa(h.Init.PID), "ns/pid"))
 	if err != nil {
 		return "", false, err

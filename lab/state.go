@@ -30,6 +30,7 @@ const (
 	recordFile   = "lab.json"
 	lockFile     = "lock"
 	bootFile     = "boot.sh"
+	runcFile     = "runc.sh"
 	engineSocket = "docker.sock"
 	daemonSocket = "miniswarm.sock"
 	bootLog      = "boot.log"

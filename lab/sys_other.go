@@ -24,6 +24,7 @@ func tryLock(*os.File) (bool, error)              { return false, errors.ErrUnsu
 func hideLower(string) error                      { return errors.ErrUnsupported }
 func fillFile(string) error                       { return errors.ErrUnsupported }
 func shutDownDisk(string, string) error           { return errors.ErrUnsupported }
+func openFUSE() (*os.File, error)                 { return nil, errors.ErrUnsupported }
 func holdWrites(string, bool) error               { return errors.ErrUnsupported }
 
 func shiftClock(context.Context, process, time.Duration, bool) error { return errors.ErrUnsupported }

@@ -1,15 +1,18 @@
 // Command echo is the content of the test's containers: `echo listen ADDR` greets whoever connects and then listens
 // until they leave; `echo dial ADDR` connects within a second and waits for that greeting; `echo hold ADDR` then stays
 // connected and, two seconds later, says how the connection is: "silent", or in which way it ended.
+// `echo grow MIB` fills that much memory.
 package main
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"os/signal"
+	"strconv"
 	"syscall"
 	"time"
 )
@@ -24,6 +27,13 @@ func main() {
 func run(verb, addr string) error {
 	if verb == "listen" {
 		return listen(addr)
+	}
+	if verb == "grow" {
+		mib, err := strconv.Atoi(addr)
+		if err == nil {
+			fmt.Println(len(bytes.Repeat([]byte{1}, mib<<20)))
+		}
+		return err
 	}
 	c, err := net.DialTimeout("tcp", addr, time.Second)
 	if err != nil {

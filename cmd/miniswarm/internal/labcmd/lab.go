@@ -4,6 +4,7 @@ package labcmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/go-units"
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
@@ -110,6 +112,10 @@ func labUp(e *cmdenv.Env) *cli.Command {
 				Usage: "Number of managers among the hosts",
 			},
 			&cli.StringFlag{
+				Name: "memory", DefaultText: "all of the machine's",
+				Usage: "Memory for all that runs on each host, such as 1G; the node reports this as its capacity",
+			},
+			&cli.StringFlag{
 				Name: "network", Value: "lan",
 				Usage: "Network between the hosts: lan is one Ethernet segment; cloud is routed, with MTU 1460 " +
 					"and a second, public interface",
@@ -127,6 +133,10 @@ func labUp(e *cmdenv.Env) *cli.Command {
 			if c.Int("managers") == 0 && !c.Bool("no-cluster") {
 				fmt.Fprintln(e.Stderr, "Warning: a cluster needs a manager; using --managers 1 instead of 0.")
 			}
+			memory, err := parseMemory(c.String("memory"))
+			if err != nil {
+				return err
+			}
 			engine, hostEngines := parseEngines(c.StringSlice("engine"))
 			began := time.Now()
 			l, err := lab.Up(c.Context, lab.Options{
@@ -138,6 +148,7 @@ func labUp(e *cmdenv.Env) *cli.Command {
 				Cluster:         !c.Bool("no-cluster"),
 				Network:         c.String("network"),
 				CPUs:            c.Float64("cpus"),
+				Memory:          memory,
 				DiskMiB:         c.Int("disk"),
 				EngineOnDisk:    c.Bool("engine-on-disk"),
 				Engine:          engine,
@@ -173,6 +184,15 @@ func timedOutOnce(expired, err error) error {
 		text = strings.ReplaceAll(text, ": "+context.DeadlineExceeded.Error(), "")
 	}
 	return fmt.Errorf("%w: %s", expired, text)
+}
+
+// parseMemory returns the bytes of --memory. As with Docker's flag, 1G, 1GB and 1GiB are the same, and 0 is no limit.
+func parseMemory(text string) (int64, error) {
+	size, err := units.RAMInBytes(strings.TrimRight(strings.TrimSpace(cmp.Or(text, "0")), "iI")) // also 1Gi
+	if err != nil || size < 0 {
+		return 0, clikit.UsageError("invalid --memory %q: use a size such as 1G or 512M", text)
+	}
+	return size, nil
 }
 
 // parseEngines splits the values of --engine into the engine of all hosts and those of single hosts.

@@ -38,3 +38,16 @@ func TestClockText(t *testing.T) {
 		}
 	}
 }
+
+func TestMemorySpellings(t *testing.T) {
+	for _, text := range []string{"1G", "1g", "1GB", "1GiB", "1Gi", "1 GiB", "1024m", "1073741824"} {
+		if size, err := parseMemory(text); size != 1<<30 || err != nil {
+			t.Errorf("%q: %d, %v", text, size, err)
+		}
+	}
+	for _, text := range []string{"G", "-1G", "much", "1X", "1e30G"} {
+		if size, err := parseMemory(text); err == nil {
+			t.Errorf("%q: %d", text, size)
+		}
+	}
+}
