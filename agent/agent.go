@@ -462,7 +462,8 @@ func (a *Agent) Run(ctx context.Context) error {
 		g.Go(func() error { return a.pulled.Run(ctx) })
 	}
 	if a.cfg.Proxy != nil {
-		g.Go(func() error { return a.cfg.Proxy.Run(ctx) })
+		memory := func() int64 { return a.describer.description().Resources.MemoryBytes }
+		g.Go(func() error { return a.cfg.Proxy.Run(ctx, memory) })
 	}
 	if a.copies != nil {
 		g.Go(func() error { return a.copies.Run(ctx) })

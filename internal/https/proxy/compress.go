@@ -21,6 +21,7 @@ const minCompressed = 1024
 // its handler: that keeps the headers of a stream back until the first part of the body.
 type compressor struct {
 	http.ResponseWriter
+	budget  *budget
 	coding  string // empty if the client accepts none
 	encoder interface {
 		io.WriteCloser
@@ -28,11 +29,11 @@ type compressor struct {
 	}
 }
 
-func newCompressor(w http.ResponseWriter, r *http.Request) *compressor {
+func newCompressor(w http.ResponseWriter, r *http.Request, b *budget) *compressor {
 	if r.Method == http.MethodHead {
 		return &compressor{ResponseWriter: w}
 	}
-	return &compressor{ResponseWriter: w, coding: codingFor(strings.Join(r.Header["Accept-Encoding"], ","))}
+	return &compressor{ResponseWriter: w, budget: b, coding: codingFor(strings.Join(r.Header["Accept-Encoding"], ","))}
 }
 
 // codingFor returns the coding that a value of Accept-Encoding rates highest, or "". Of equals, zstd costs less.
@@ -76,7 +77,7 @@ func (c *compressor) WriteHeader(status int) {
 		if !httpguts.HeaderValuesContainsToken(h["Vary"], "Accept-Encoding") {
 			h.Add("Vary", "Accept-Encoding")
 		}
-		if c.coding != "" {
+		if c.coding != "" && !c.budget.crowded() { // an encoder takes as much memory as dozens of requests
 			c.begin(h)
 		}
 	}

@@ -38,19 +38,7 @@ func BenchmarkCost(b *testing.B) {
 	} {
 		for _, kind := range []string{"miniswarm", "ReverseProxy"} {
 			b.Run(load.name+"/"+kind, func(b *testing.B) {
-				r := &rig{t: b, secure: must(net.Listen("tcp", "127.0.0.1:0"))}
-				defer r.secure.Close()
-				replica, ln := r.listen("a")
-				go respondToAll(ln, responseOf(load.size))
-				socket := must(r.secure.(*net.TCPListener).File())
-				defer socket.Close()
-				child := exec.Command(os.Args[0])
-				child.Env = []string{fmt.Sprint(measuredProxy, "=", kind, " ", replica.Addr)}
-				child.ExtraFiles = []*os.File{socket}
-				stop := must(child.StdinPipe())
-				if err := child.Start(); err != nil {
-					b.Fatal(err)
-				}
+				r, child, stop := startMeasured(b, kind, load.size)
 				c := r.client(load.version)
 				c.DisableKeepAlives, c.TLSClientConfig.CurvePreferences = !load.kept, []tls.CurveID{tls.X25519}
 				expect(b, c.get("/"), "200") // or each client of HTTP/2 would make a connection
@@ -63,13 +51,33 @@ func BenchmarkCost(b *testing.B) {
 					})
 				}
 				clients.Wait()
-				stop.Close()
-				if err := child.Wait(); err != nil {
-					b.Fatal(err)
-				}
+				stop()
 				used := child.ProcessState.UserTime() + child.ProcessState.SystemTime()
 				b.ReportMetric(float64(used/time.Microsecond)/float64(b.N), "proxy-µs/op")
 			})
+		}
+	}
+}
+
+// startMeasured starts a proxy in its own process, before a replica whose responses have that size.
+func startMeasured(b *testing.B, kind string, size int) (r *rig, child *exec.Cmd, stop func()) {
+	r = &rig{t: b, secure: must(net.Listen("tcp", "127.0.0.1:0"))}
+	replica, ln := r.listen("a")
+	go respondToAll(ln, responseOf(size))
+	socket := must(r.secure.(*net.TCPListener).File())
+	defer socket.Close()
+	child = exec.Command(os.Args[0])
+	child.Env = []string{fmt.Sprint(measuredProxy, "=", kind, " ", replica.Addr)}
+	child.ExtraFiles = []*os.File{socket}
+	stdin := must(child.StdinPipe())
+	if err := child.Start(); err != nil {
+		b.Fatal(err)
+	}
+	return r, child, func() {
+		r.secure.Close()
+		stdin.Close()
+		if err := child.Wait(); err != nil {
+			b.Fatal(err)
 		}
 	}
 }

@@ -2,11 +2,15 @@ package proxy
 
 import (
 	"bufio"
+	"container/list"
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/pires/go-proxyproto"
 
@@ -14,23 +18,29 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
-// This file wraps the reverse proxy's client connections. It counts them for a graceful shutdown, and reads the
-// client's address from a PROXY protocol header if the peer is a trusted load balancer.
+// This file wraps the reverse proxy's client connections. It counts them for a graceful shutdown and for the memory
+// limit, and reads the client's address from a PROXY protocol header if the peer is a trusted load balancer.
 
 // listener makes a clientConn of each connection.
 type listener struct {
 	net.Listener
-	proxy *Proxy
-	open  *sync.WaitGroup // connections, also upgraded ones
+	proxy   *Proxy
+	open    *sync.WaitGroup // connections, also upgraded ones
+	serving context.Context
+	charged atomic.Int32 // connections of this listener
 }
 
-func (l listener) Accept() (net.Conn, error) {
+// Accept returns when there is memory for the connection. Further ones wait in the kernel, where a successor can get
+// them.
+func (l *listener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
 	l.open.Add(1)
-	c := &clientConn{Cork: upstream.Cork{Conn: conn}, open: l.open}
+	c := &clientConn{Cork: upstream.Cork{Conn: conn}, from: l}
+	// When serving ends, a client that has waited here is served all the same: no successor can get it.
+	c.charged, c.accepted = l.proxy.budget.await(l.serving, connCost, connMark, &l.charged), time.Now()
 	c.setAddr(conn.RemoteAddr())
 	c.mayHaveProxyHeader = l.proxy.routes.Load().trusts(c.addr)
 	return c, nil
@@ -39,8 +49,15 @@ func (l listener) Accept() (net.Conn, error) {
 // clientConn is a connection from a client, or from a proxy in front.
 type clientConn struct {
 	upstream.Cork
-	open   *sync.WaitGroup
-	closed sync.Once
+	from    *listener
+	charged bool
+	closed  sync.Once
+
+	requests  atomic.Int32 // that are charged or wait for memory
+	accepted  time.Time
+	lastRead  atomic.Int64  // the time from accepted until data last arrived
+	idle      *list.Element // in budget.idle, whose lock guards it and idleSince
+	idleSince time.Time
 
 	// The first Read sets these, so they are final when there is a request.
 	addr               netip.Addr // of the peer, or from its PROXY protocol header
@@ -69,7 +86,11 @@ func (c *clientConn) Read(p []byte) (int, error) {
 		c.ahead = c.ahead[n:]
 		return n, nil
 	}
-	return c.Conn.Read(p)
+	n, err := c.Conn.Read(p)
+	if n > 0 {
+		c.lastRead.Store(int64(time.Since(c.accepted)))
+	}
+	return n, err
 }
 
 // readProxyHeader reads the header of the PROXY protocol, if there is one. The server's deadline for the handshake or
@@ -91,6 +112,12 @@ func (c *clientConn) readProxyHeader() error {
 func (c *clientConn) CloseWrite() error { return upgrade.CloseWrite(c.Conn) }
 
 func (c *clientConn) Close() error {
-	defer c.closed.Do(c.open.Done)
+	defer c.closed.Do(func() {
+		if c.charged {
+			c.from.charged.Add(-1)
+			c.from.proxy.budget.release(connCost)
+		}
+		c.from.open.Done()
+	})
 	return c.Conn.Close()
 }

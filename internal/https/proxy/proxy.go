@@ -33,6 +33,8 @@ type Options struct {
 	// Linger is how long idle connections stay after the context of Serve has ended. Zero: until their usual limit.
 	// Closing one earlier can lose a request that is on its way.
 	Linger time.Duration
+	// Collect runs a garbage collection, which leads to a call of [Proxy.NoteMemory]. It may be nil.
+	Collect func()
 }
 
 // limits are fixed, except in tests.
@@ -78,6 +80,7 @@ type Proxy struct {
 	dial   dialFunc
 	routes atomic.Pointer[routes]
 	held   chan struct{} // has an element for each request that is held during a handover
+	budget budget
 
 	passwords *htpasswd.Checker
 	requests  requestlog.Buffer
@@ -93,6 +96,7 @@ func New(o Options) *Proxy {
 		dial: new(net.Dialer).DialContext, replicas: map[replicaKey]*replica{}, passwords: htpasswd.NewChecker(),
 		held: make(chan struct{}, maxHeld),
 	}
+	p.budget = budget{log: p.log, collect: o.Collect, turn: make(chan struct{}, 1)}
 	p.routes.Store(&routes{replaced: make(chan struct{})})
 	return p
 }

@@ -27,7 +27,7 @@ func (d *delivery) deliverByRules(route *route, options upstream.Options) {
 		d.redirectToDomain(route.rules)
 	case !d.admit(route.rules): // before the body is read
 	case route.rules.Compress:
-		w := newCompressor(d.w, d.r)
+		w := newCompressor(d.w, d.r, &d.proxy.budget)
 		d.w = w
 		d.run(options)
 		w.finish(options.IdleTimeout) // not after a panic: a part must not look like the whole

@@ -18,6 +18,9 @@ import (
 // maxHead limits the size of the request headers. Large cookies and Kerberos tickets fit.
 const maxHead = 64 << 10
 
+// http2Window is how much a client may send on a connection before the proxy has read it. It is net/http's default.
+const http2Window = 1 << 20
+
 // connKey is the key under which a request's context has its *clientConn.
 type connKey struct{}
 
@@ -36,7 +39,7 @@ func (p *Proxy) Serve(ctx context.Context, plain, secure []net.Listener) error {
 	listeners, config := slices.Concat(plain, secure), p.tlsConfig()
 	for i, ln := range listeners {
 		server := plainServer
-		ln = listener{Listener: ln, proxy: p, open: &open}
+		ln = &listener{Listener: ln, proxy: p, open: &open, serving: serving}
 		if i >= len(plain) {
 			server, ln = secureServer, tls.NewListener(ln, config)
 		}
@@ -82,7 +85,8 @@ func (p *Proxy) awaitEnd(open *sync.WaitGroup, servers ...*http.Server) {
 func (p *Proxy) newServer(stopping *atomic.Bool, idle time.Duration) *http.Server {
 	return &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if stopping.Load() {
+			// Clients that are never idle must not keep their places while others wait.
+			if stopping.Load() || p.budget.waiting.Load() > 0 {
 				w.Header().Set("Connection", "close") // in HTTP/2, net/http sends GOAWAY instead
 			}
 			p.handle(w, r, r.Context().Value(connKey{}).(*clientConn))
@@ -91,17 +95,25 @@ func (p *Proxy) newServer(stopping *atomic.Bool, idle time.Duration) *http.Serve
 			return context.WithValue(context.Background(), dialLimit{}, p.limits.dial)
 		},
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
-			if secure, ok := conn.(*tls.Conn); ok {
-				conn = secure.NetConn()
-			}
-			return context.WithValue(ctx, connKey{}, conn)
+			return context.WithValue(ctx, connKey{}, clientOf(conn))
 		},
+		ConnState:         func(conn net.Conn, state http.ConnState) { p.budget.noteState(clientOf(conn), state) },
 		ReadHeaderTimeout: p.limits.head, // also limits the handshake
 		IdleTimeout:       idle,
 		MaxHeaderBytes:    maxHead,
-		HTTP2:             &http.HTTP2Config{WriteByteTimeout: p.limits.clientTimeout},
-		ErrorLog:          slog.NewLogLogger(p.log.Handler(), slog.LevelDebug), // errors of clients
+		HTTP2: &http.HTTP2Config{
+			WriteByteTimeout: p.limits.clientTimeout, MaxReceiveBufferPerConnection: http2Window,
+			MaxReadFrameSize: 64 << 10, // a connection keeps a buffer for its largest frame
+		},
+		ErrorLog: slog.NewLogLogger(p.log.Handler(), slog.LevelDebug), // errors of clients
 	}
+}
+
+func clientOf(conn net.Conn) *clientConn {
+	if secure, ok := conn.(*tls.Conn); ok {
+		conn = secure.NetConn()
+	}
+	return conn.(*clientConn)
 }
 
 // tlsConfig returns the configuration for all names and all tables. It has the keys of session tickets.

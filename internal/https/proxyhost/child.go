@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"runtime"
 	"runtime/debug"
 	"strconv"
 	"sync"
@@ -67,6 +68,7 @@ type child struct {
 	listeners []net.Listener
 	hasTable  chan struct{} // closed after the first table
 	stop      func()        // ends accepting
+	ownLimit  int64         // from GOMEMLIMIT
 
 	mu       sync.Mutex // guards the fields below
 	greeting greeting
@@ -76,6 +78,7 @@ type child struct {
 func runChild(binary, plainText, secureText string, log *slog.Logger) error {
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGPIPE)
 	terminated, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	raiseOOMScore("/proc/self/oom_score_adj")
 	if err := dropPrivileges(); err != nil {
 		return fmt.Errorf("become user %d: %w", nobody, err)
 	}
@@ -84,7 +87,8 @@ func runChild(binary, plainText, secureText string, log *slog.Logger) error {
 	accepting, stop := context.WithCancel(context.Background())
 	defer stop()
 	c := &child{
-		proxy: proxy.New(proxy.Options{Logger: log}), hasTable: make(chan struct{}), stop: stop,
+		proxy: proxy.New(proxy.Options{Logger: log, Collect: runtime.GC}), hasTable: make(chan struct{}), stop: stop,
+		ownLimit: debug.SetMemoryLimit(-1),
 		greeting: greeting{Binary: binary, Started: time.Now(), Plain: plain},
 	}
 	for fd := firstSocketFD; fd < firstSocketFD+plain+secure; fd++ {
@@ -99,6 +103,7 @@ func runChild(binary, plainText, secureText string, log *slog.Logger) error {
 		return err
 	}
 	closeAll(controlFD)
+	afterCollections(c.proxy.NoteMemory)
 	debug.FreeOSMemory() // what the packages of the whole binary have used to initialize
 
 	// The process owns these goroutines.
@@ -187,6 +192,10 @@ func (c *child) serveDaemon(conn *net.UnixConn) error {
 }
 
 func (c *child) handle(req request) (r reply) {
+	if req.Memory.Limit > 0 {
+		debug.SetMemoryLimit(min(req.Memory.Limit, c.ownLimit))
+		c.proxy.LimitMemory(req.Memory)
+	}
 	if req.Table != nil {
 		if err := c.apply(req.Table, req.KeepSites); err != nil {
 			r.Err = err.Error()
@@ -201,7 +210,7 @@ func (c *child) handle(req request) (r reply) {
 	if req.Logs {
 		r.Logs = c.proxy.TakeLog()
 	}
-	r.Busy = c.proxy.Busy()
+	r.Busy, r.Used = c.proxy.Busy(), c.proxy.UsedMemory()
 	return r
 }
 

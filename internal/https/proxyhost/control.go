@@ -35,6 +35,8 @@ type request struct {
 	Retire bool `json:",omitempty"`
 	Counts bool `json:",omitempty"`
 	Logs   bool `json:",omitempty"`
+	// Memory is zero if it has not changed.
+	Memory proxy.Memory `json:",omitzero"`
 }
 
 type reply struct {
@@ -44,6 +46,8 @@ type reply struct {
 	Logs   []requestlog.Batch `json:",omitempty"`
 	// Busy has the ids of the draining tasks that still have open requests. Every reply has it.
 	Busy []string `json:",omitempty"`
+	// Used is the proxy's memory in bytes. Every reply has it.
+	Used int64 `json:",omitempty"`
 }
 
 // maxDescriptors is more than a proxy sends.

@@ -116,12 +116,13 @@ func New(cfg Config) *Host {
 	}
 }
 
-// Run supervises the proxy until ctx ends. The proxy goes on after that.
-func (h *Host) Run(ctx context.Context) error {
+// Run supervises the proxy until ctx ends. The proxy goes on after that. memory returns the node's memory in bytes, or
+// 0 while that is unknown.
+func (h *Host) Run(ctx context.Context, memory func() int64) error {
 	if h.cfg.Simulation.Apply != nil {
 		return h.runSimulation(ctx)
 	}
-	s := &supervisor{cfg: h.cfg, changed: h.wake, pauses: retry.Pauses{Min: minPause, Max: maxPause}}
+	s := &supervisor{cfg: h.cfg, changed: h.wake, memory: memory, pauses: retry.Pauses{Min: minPause, Max: maxPause}}
 	defer s.readers.Wait()
 	defer s.sockets.close()
 	if running := s.adopt(ctx); running != nil {

@@ -39,6 +39,7 @@ type machine struct {
 	stop        func()
 	certificate protocol.Site
 	roots       *x509.CertPool
+	memory      atomic.Int64 // of the node
 }
 
 // No new seeds: the address is random only so that parallel runs do not collide.
@@ -82,7 +83,7 @@ func (m *machine) startDaemon(binary string) {
 	h := New(m.cfg)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { _ = h.Run(ctx) })
+	running.Go(func() { _ = h.Run(ctx, m.memory.Load) })
 	m.Host, m.stop = h, func() { cancel(); running.Wait() }
 }
 

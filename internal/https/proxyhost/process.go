@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/internal/https/proxy"
 )
 
 // This file is the daemon's handle on one reverse proxy process: it starts or finds the process, sends it commands, and
@@ -44,9 +46,11 @@ type process struct {
 	retired bool
 	replies chan reply // closed when the connection ends
 
-	sent     versions // of the table that the proxy has
-	tableErr string   // what it has said about that table
-	busy     []string // from its last reply
+	sent     versions     // of the table that the proxy has
+	tableErr string       // what it has said about that table
+	busy     []string     // from its last reply
+	used     int64        // the same
+	memory   proxy.Memory // that it was given
 }
 
 // binaryID differs between two binaries. An inode is not used again while a process runs it.
@@ -223,7 +227,7 @@ func (p *process) call(ctx context.Context, tick time.Duration, req request) (re
 	if !ok {
 		return r, errEnded
 	}
-	p.busy = r.Busy
+	p.busy, p.used = r.Busy, r.Used
 	return r, nil
 }
 

@@ -31,6 +31,7 @@ type supervisor struct {
 	cfg     Config
 	changed wakeup.Signal // sent when a process ends
 	readers sync.WaitGroup
+	memory  func() int64 // of the node
 
 	processes []*process // oldest first
 	current   *process   // the one that accepts connections, or nil
@@ -122,8 +123,15 @@ func (s *supervisor) upToDate() bool { return s.current != nil && s.current.Bina
 func (s *supervisor) update(ctx context.Context, t table, base request) (all reply) {
 	replies := make([]reply, len(s.processes))
 	var calls sync.WaitGroup
+	share, used := shareOf(s.memory()), int64(0)
+	for _, p := range s.processes {
+		used += p.used
+	}
 	for i, p := range s.processes {
 		req := base
+		if m := (proxy.Memory{Limit: share, Others: used - p.used}); m != p.memory {
+			req.Memory, p.memory = m, m
+		}
 		if t.known() && p.sent != t.versions {
 			req.Table = t.forProxies()
 			if req.KeepSites = p.sent.certificates == t.certificates; req.KeepSites {

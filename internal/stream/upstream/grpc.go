@@ -10,8 +10,8 @@ import (
 
 // This file forwards gRPC calls to a backend over HTTP/2 without TLS. All other requests use HTTP/1.1 (request.go).
 
-// isGRPC reports whether a request needs HTTP/2 to the backend. gRPC-Web does not.
-func isGRPC(r *http.Request) bool {
+// IsGRPC reports whether a request needs HTTP/2 to the backend. gRPC-Web does not.
+func IsGRPC(r *http.Request) bool {
 	if r.ProtoMajor != 2 {
 		return false
 	}

@@ -89,7 +89,7 @@ func Begin(w http.ResponseWriter, r *http.Request, options Options) (*Request, b
 		Refuse(w, r, http.StatusBadRequest, "this method, address or host cannot be forwarded")
 		return nil, false
 	}
-	q := &Request{w: w, in: r, options: options, grpc: isGRPC(r)}
+	q := &Request{w: w, in: r, options: options, grpc: IsGRPC(r)}
 	if r.ProtoMajor == 1 {
 		q.upgrade = upgradeOf(r.Header)
 	}

@@ -24,6 +24,18 @@ func CanRead(conn net.Conn) bool {
 	return s != nil && s.raw.Control(s.peek) == nil && (s.n > 0 || s.err == unix.EAGAIN || s.err == unix.EINTR)
 }
 
+// InTransit reports whether conn has data that this side has not read, or that the peer has not acknowledged.
+func InTransit(conn net.Conn) bool {
+	var unread, unacknowledged int
+	if s := socketOf(conn); s != nil {
+		_ = s.raw.Control(func(fd uintptr) { // all three fail if conn is closed
+			unread, _ = unix.IoctlGetInt(int(fd), unix.SIOCINQ)
+			unacknowledged, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
+		})
+	}
+	return unread > 0 || unacknowledged > 0
+}
+
 // socket looks at what a connection has received, without reading it and without allocations.
 type socket struct {
 	raw  syscall.RawConn

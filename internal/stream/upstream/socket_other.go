@@ -15,6 +15,9 @@ func LimitUnacknowledged(net.Conn, time.Duration) {}
 // CanRead returns false on this system: connections end without delivering unread data.
 func CanRead(net.Conn) bool { return false }
 
+// InTransit returns false on this system.
+func InTransit(net.Conn) bool { return false }
+
 type socket struct{ conn net.Conn }
 
 func socketOf(conn net.Conn) *socket { return &socket{conn} }
