@@ -11,19 +11,13 @@ import (
 
 const neighborSubnet = "198.18.0.0/21"
 
-// checkNeighbors gives a node more clients on its own link than the kernel's default limit of 1,024 neighbors. It
-// also checks the other limits that no lab host can raise.
+// checkNeighbors gives a node more clients on its own link than the kernel's default limit of 1,024 neighbors.
 func checkNeighbors(t *testing.T) {
 	want := []string{"8192", "49152", "65536", "8192", "49152", "65536"}
 	for _, m := range machines {
 		got := strings.Fields(m.run(t, "cat /proc/sys/net/ipv[46]/neigh/default/gc_thresh[123]"))
 		if !slices.Equal(got, want) {
 			t.Errorf("%s has the neighbor thresholds %v, want %v", m, got, want)
-		}
-		for _, name := range []string{"nf_conntrack_max", "nf_conntrack_buckets"} {
-			if n, err := strconv.Atoi(m.run(t, "cat /proc/sys/net/netfilter/"+name)); err != nil || n < 131072 {
-				t.Errorf("%s has %s %d (%v), want at least 131072", m, name, n, err)
-			}
 		}
 	}
 
@@ -47,7 +41,26 @@ func checkNeighbors(t *testing.T) {
 	}
 }
 
-var kernelWarning = regexp.MustCompile(`.*(miniswarm|netlink:|table overflow|table full|WARNING:|BUG:).*`)
+// checkSmallMachine checks the settings that protect a machine of 1 GiB. No lab can: the limit of tracked connections
+// belongs to the whole kernel, and a negative OOM score needs CAP_SYS_RESOURCE.
+func checkSmallMachine(t *testing.T, m *machine) {
+	for _, name := range []string{"nf_conntrack_max", "nf_conntrack_buckets"} {
+		if n, err := strconv.Atoi(m.run(t, "cat /proc/sys/net/netfilter/"+name)); err != nil || n < 131072 {
+			t.Errorf("%s has %s %d (%v), want at least 131072", m, name, n, err)
+		}
+	}
+	for script, want := range map[string]string{
+		"cat /proc/$(systemctl show --value -p MainPID miniswarm)/oom_score_adj": "-500",
+		"systemctl show --value -p OOMPolicy miniswarm":                          "continue",
+	} {
+		if got := m.run(t, script); got != want {
+			t.Errorf("%s prints %s, want %s", script, got, want)
+		}
+	}
+}
+
+var kernelWarning = regexp.MustCompile(
+	`.*(miniswarm|netlink:|table overflow|table full|Out of memory|WARNING:|BUG:).*`)
 
 func checkKernelLog(t *testing.T) {
 	for _, m := range machines {

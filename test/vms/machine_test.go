@@ -91,7 +91,7 @@ func (m *machine) boot(t *testing.T) {
 		kernelArgs += " norandmaps tsc=reliable mitigations=off highres=off nowatchdog init_on_alloc=0 cryptomgr.notests"
 		kernelArgs += " no_timer_check systemd.default_timeout_start_sec=600"
 	}
-	qemu := exec.Command("qemu-system-x86_64", "-accel", accelerator, "-cpu", cpu, "-m", "2048",
+	qemu := exec.Command("qemu-system-x86_64", "-accel", accelerator, "-cpu", cpu, "-m", "1024",
 		"-nodefaults", "-display", "none", "-device", "virtio-rng-pci",
 		"-kernel", imageDir+"/kernel", "-initrd", imageDir+"/initrd", "-append", kernelArgs,
 		"-drive", "if=virtio,cache=unsafe,file="+m.file(".qcow2"),

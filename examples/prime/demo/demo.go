@@ -57,7 +57,8 @@ func expect(ok bool, format string, args ...any) error {
 // prepare builds the image and starts the hosts. The working directory is dir afterwards.
 func (s *demo) prepare(ctx context.Context, dir string) error {
 	s.out.step("Three hosts on this machine",
-		"Each has its own network, processes, Docker Engine and miniswarm daemon. They are not a cluster yet.")
+		"Each has 1 GiB of memory, and its own network, processes, Docker Engine and miniswarm daemon. "+
+			"They are not a cluster yet.")
 	if _, err := os.Stat(s.set.miniswarm); err != nil {
 		return fmt.Errorf("%w; run `make build`, or name the binary with -miniswarm", err)
 	}
@@ -77,7 +78,7 @@ func (s *demo) prepare(ctx context.Context, dir string) error {
 	}
 	began := time.Now()
 	l, err := lab.Up(ctx, lab.Options{Name: fmt.Sprintf("demo-%d", os.Getpid()), Nodes: 3, StateDir: s.set.stateDir,
-		MiniswarmBinary: s.set.miniswarm, Network: "cloud", Ephemeral: true}, s.out.file)
+		MiniswarmBinary: s.set.miniswarm, Network: "cloud", Memory: 1 << 30, Ephemeral: true}, s.out.file)
 	if err != nil {
 		return err
 	}
