@@ -30,6 +30,12 @@ type control struct {
 // Control implements engineapi.Local.
 func (n *Node) Control() (engineapi.Control, error) { return n.activeManager() }
 
+// Electing implements engineapi.Elections.
+func (n *Node) Electing() bool {
+	lm := n.manager()
+	return lm != nil && lm.store.Electing()
+}
+
 // activeManager returns this machine's manager, or why there is none.
 func (n *Node) activeManager() (engineapi.Manager, error) {
 	n.mu.Lock()

@@ -60,6 +60,8 @@ func (s *Store) runAppender() {
 
 // append processes a batch. It writes consecutive messages of raft together.
 func (s *Store) append(batch []appendWork) error {
+	s.appending.Store(true)
+	defer s.appending.Store(false)
 	var msgs []*raftpb.Message
 	flush := func() error {
 		if len(msgs) == 0 {

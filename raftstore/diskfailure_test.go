@@ -44,6 +44,16 @@ func TestALeaderWhoseDiskHangsResigns(t *testing.T) {
 		old.appends.push(appendWork{snapshot: meta, recorded: hang})
 		resume := sync.OnceFunc(func() { <-hang })
 		defer resume() // or a failed test could not stop the member
+		// The log takes two writes at a time. The third is held back, and can go to the next leader.
+		var others sync.WaitGroup
+		for i, id := range []string{"second", "held"} {
+			others.Go(func() {
+				time.Sleep(time.Duration(1+i) * time.Second)
+				if err := old.put(id); id == "held" && !errors.As(err, new(*ErrNotLeader)) {
+					t.Errorf("a write that was never begun: %v, want that another manager leads", err)
+				}
+			})
+		}
 		if err := old.put("a"); !errors.Is(err, ErrLeadershipLost) {
 			t.Errorf("a write on a disk that hangs: %v, want %v", err, ErrLeadershipLost)
 		}
@@ -56,6 +66,7 @@ func TestALeaderWhoseDiskHangsResigns(t *testing.T) {
 		if leader.Snapshot().Config("a") == nil {
 			t.Error("a write that a majority has is lost")
 		}
+		others.Wait()
 		resume()
 		g.settle()
 	})

@@ -3,12 +3,54 @@ package raftstore
 import (
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3"
 )
 
 // Raft's own election timeouts decide when a follower campaigns. This file shortens the time without a leader in three
-// cases: a group of one, a leader whose process has exited, and a split vote.
+// cases: a group of one, a leader whose process has exited, and a split vote. It also lengthens the timeouts on slow
+// machines, where each campaign would otherwise end the one before it.
+
+const (
+	// maxDoublings limits the election timeout to eight times the usual one.
+	maxDoublings = 3
+	// slowElection is how long a term may take to get a working leader on slow disks. That takes several syncs.
+	slowElection = 15 * time.Second
+)
+
+// tickRaft advances raft's clock. A vote counts only when it is on disk, so without a leader the clock stands still
+// while this member writes. The disks and CPUs of the others are unknown, so it also runs half as fast after each
+// election that has failed.
+func (l *loop) tickRaft() {
+	if l.role.leader == 0 && l.s.appending.Load() {
+		l.secondCampaign.at = 0
+		return
+	}
+	if slowdown := uint64(1) << min(max(l.elections-1, 0), maxDoublings); l.ticks%slowdown == 0 {
+		l.node.Tick()
+	}
+	l.campaignEarly()
+	l.campaignAgain()
+}
+
+// countElections follows a change of the role. Thanks to pre-vote, a term begins only if a majority is there, so
+// members that wait for one keep their usual timeouts.
+func (l *loop) countElections(was role) {
+	if l.role.term != was.term {
+		l.elections++
+		l.s.termBegan.Store(new(time.Now()))
+	}
+	if l.role.leader != 0 {
+		l.elections = 0
+	}
+}
+
+// Electing reports whether a majority has recently begun an election. A leader is then worth waiting for.
+func (s *Store) Electing() bool {
+	began := s.termBegan.Load()
+	return began != nil && time.Since(*began) < slowElection
+}
 
 // campaignIfAlone makes the only member of a group the leader at once.
 func (l *loop) campaignIfAlone() {
@@ -53,7 +95,7 @@ func (l *loop) campaignEarly() {
 // candidates do so one after the other, in the order of their raft ids, so that the first gets the votes of the others.
 //
 // Each member does this only once until there is a leader. Where voting takes longer than this, on slow disks, a second
-// campaign would end the member's own election; there raft's own timeouts help.
+// campaign would end the member's own election; there the election timeout decides.
 const (
 	// secondCampaignTicks is how long a candidate waits for the votes. An election takes some round trips and a write
 	// on each side.

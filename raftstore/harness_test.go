@@ -275,7 +275,7 @@ func createConfig(id string, size int) *cluster.Txn {
 
 // put creates the config with that id.
 func (m *member) put(id string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	_, err := m.Propose(ctx, createConfig(id, 100))
 	return err

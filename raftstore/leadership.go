@@ -107,20 +107,25 @@ func (l *loop) successor() uint64 {
 	return best
 }
 
-// hangTimeouts is the number of election timeouts after which a leader whose disk hangs resigns.
-const hangTimeouts = 3
+// hangTimeouts is the number of election timeouts after which a disk counts as hanging and not as slow. A handover
+// fails the writes in progress, and a sync can take 10 s while the machine unpacks an image.
+const hangTimeouts = 20
 
 // resignIfDiskHangs transfers leadership when the disk has not completed a write for long. A leader needs no disk for
-// its heartbeats, so it would stay the leader, and no write would ever end.
+// its heartbeats, so it would stay the leader, and no write would ever end. Only the time counts in which a majority of
+// the others has stored more: otherwise no successor would do better.
 func (l *loop) resignIfDiskHangs() {
-	if l.writes == 0 {
-		l.diskProgress = l.ticks
+	if stored, _ := l.s.storage.LastIndex(); l.s.committed.Load() <= stored { // it is in memory, and cannot fail
+		l.diskKeptUp = l.ticks
 	}
-	if l.ticks-l.diskProgress < hangTimeouts*uint64(l.s.cfg.ElectionTicks) {
+	limit := hangTimeouts * uint64(l.s.cfg.ElectionTicks)
+	if l.writes == 0 || l.ticks-l.diskProgress < limit {
 		return
 	}
-	l.diskProgress = l.ticks
-	to := l.successor()
+	var to uint64
+	if l.ticks-l.diskKeptUp >= limit {
+		to = l.successor()
+	}
 	if log, since := l.diskHangs.Failed(l.s.cfg.Now(), hexID(to)); log {
 		todo := "look for disk errors with 'dmesg'; no other manager can take over, so no change can be stored"
 		if to != 0 {

@@ -35,7 +35,9 @@ type loop struct {
 	heldProposals []*proposal
 	// diskProgress is the tick at which the disk was last known to work.
 	diskProgress uint64
-	diskHangs    logthrottle.Failure // while this member leads
+	// diskKeptUp is the last tick at which this member led, and had stored all that was committed.
+	diskKeptUp uint64
+	diskHangs  logthrottle.Failure // while this member leads
 
 	reads     readRounds
 	rollCalls []*rollCall
@@ -51,6 +53,8 @@ type loop struct {
 	// because the leader's process has exited.
 	campaignEarlyUntil uint64
 	secondCampaign     secondCampaign
+	// elections is the number of terms that have begun since this member knew a leader.
+	elections int
 	// stopAt is the tick at which to stop without another leader, 0 while the store is not stopping.
 	stopAt uint64
 }
@@ -154,7 +158,7 @@ func (l *loop) step(in inboxItems) {
 		call(l)
 	}
 	l.heldProposals = append(l.heldProposals, in.proposals...)
-	if len(l.heldProposals) > 0 && l.writes < maxWrites {
+	if len(l.heldProposals) > 0 && (l.writes < maxWrites || !l.role.leads) { // rejected ones can go to the next leader
 		l.propose(l.heldProposals)
 		l.heldProposals = nil
 	}
@@ -229,6 +233,7 @@ func (l *loop) noteRole(rd raft.Ready) {
 	}
 	was := l.role
 	l.role = r
+	l.countElections(was)
 	if was.leads && (!r.leads || r.term != was.term) {
 		l.failLeaderWork()
 	}
@@ -269,10 +274,8 @@ func (l *loop) send(out []*raftpb.Message) {
 
 func (l *loop) tick() {
 	l.ticks++
-	l.node.Tick()
+	l.tickRaft()
 	l.reads.tick(l.node)
-	l.campaignEarly()
-	l.campaignAgain()
 	l.expireRollCalls()
 	l.publishReachable()
 	l.publishLeaderSeen()

@@ -50,6 +50,9 @@ type Store struct {
 	reachable atomic.Pointer[map[uint64]bool]
 	// leaderSeen is when this member last led, or heard from the leader; nil before the first time.
 	leaderSeen atomic.Pointer[time.Time]
+	// termBegan is when this member saw the present term begin; nil if that was before its start.
+	termBegan atomic.Pointer[time.Time]
+	appending atomic.Bool // the appender waits for the disk
 
 	streams   incomingStreams
 	addresses peerAddresses

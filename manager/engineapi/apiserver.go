@@ -34,7 +34,12 @@ type Config struct {
 	About http.Handler
 	// ResolvConfDir is where the resolv.conf files of containers outlast a reboot. Without it they get the engine's.
 	ResolvConfDir string
+	// Elections makes requests wait longer for a leader that is being elected. It may be nil.
+	Elections Elections
 }
+
+// Elections reports whether a majority of the managers has recently begun an election.
+type Elections interface{ Electing() bool }
 
 // Server handles requests of the Engine API. Its handlers may be used concurrently.
 type Server struct {
@@ -74,11 +79,11 @@ func NewServer(cfg Config, manager func() (Manager, error)) (*Server, error) {
 		images:       imagecheck.New(e, cfg.Logger),
 		swarm:        http.NewServeMux(),
 		socket:       http.NewServeMux(),
-		forwarder:    &forwarder{local: cfg.Local, manager: manager, engine: e, logger: cfg.Logger},
 		simulations:  make(simulationLimiter, 1),
 		siteProbes:   &siteprobe.Log{},
 		nodeVersions: &nodeVersions{alike: map[string]versionRange{}},
 	}
+	s.forwarder = &forwarder{local: cfg.Local, manager: manager, elections: cfg.Elections, engine: e, logger: cfg.Logger}
 	s.auditLog = newAuditLog(s.forwarder)
 	s.addRoutes()
 	return s, nil

@@ -30,9 +30,11 @@ import (
 type endpoint func(c Manager, w http.ResponseWriter, r *http.Request) error
 
 const (
-	// managerTimeout is the time limit of requests to the managers, as in Docker.
-	managerTimeout = 20 * time.Second
-	// electionTimeout is how long a request waits for a leader. An election takes 1 to 2 s.
+	// managerTimeout is the time limit of requests to the managers. Docker's is 20 s, which slow disks exceed: a change
+	// can wait for three syncs, and as many again after a conflict.
+	managerTimeout = time.Minute
+	// electionTimeout is how long a request waits for a leader, unless an election is under way. That usually takes 1
+	// to 2 s.
 	electionTimeout = 5 * time.Second
 	// leaderPoll is how often a waiting request asks who leads.
 	leaderPoll = 25 * time.Millisecond
@@ -60,12 +62,13 @@ var (
 
 // forwarder brings requests to the leader.
 type forwarder struct {
-	local   Local
-	manager func() (Manager, error)
-	engine  *localengine.Engine
-	logger  *slog.Logger
-	stale   staleConnections
-	views   view.Cache
+	local     Local
+	manager   func() (Manager, error)
+	elections Elections // may be nil
+	engine    *localengine.Engine
+	logger    *slog.Logger
+	stale     staleConnections
+	views     view.Cache
 }
 
 // onLeader returns a handler that runs an endpoint on the leader: here, or by forwarding the request.
@@ -92,18 +95,17 @@ func (f *forwarder) leaderHandler(e endpoint, limit time.Duration) http.Handler 
 		if err != nil {
 			return err
 		}
-		election, cancel := context.WithTimeout(r.Context(), electionTimeout)
-		defer cancel()
+		began := time.Now()
 		for {
 			r.Body = io.NopCloser(bytes.NewReader(body))
-			err := f.tryOnLeader(election, c, e, w, r)
+			err := f.tryOnLeader(began, c, e, w, r)
 			if !mayRetry(err) {
 				return err
 			}
 			if r.Header.Get(headerForwarded) != "" {
 				return errMisdirected
 			}
-			if !retry.Sleep(election, leaderPoll) { // another manager leads, or is about to be elected
+			if !f.pause(r.Context(), began) { // another manager leads, or is about to be elected
 				return errNoLeader
 			}
 			if c, err = f.control(r); err != nil { // a former manager does not hear of new leaders
@@ -125,10 +127,8 @@ func (f *forwarder) control(r *http.Request) (Manager, error) {
 
 // tryOnLeader runs the endpoint here or at the leader. After an error for which mayRetry is true, nothing has been
 // changed or written.
-func (f *forwarder) tryOnLeader(
-	election context.Context, c Manager, e endpoint, w http.ResponseWriter, r *http.Request,
-) error {
-	self, id, addr, err := f.awaitLeader(election, c, r)
+func (f *forwarder) tryOnLeader(began time.Time, c Manager, e endpoint, w http.ResponseWriter, r *http.Request) error {
+	self, id, addr, err := f.awaitLeader(began, c, r)
 	switch {
 	case err != nil:
 		return err
@@ -180,9 +180,7 @@ func mayRetry(err error) bool {
 
 // awaitLeader waits through an election, so that clients notice a change of leader only as a short delay. It returns an
 // error if this manager is demoted in the meantime.
-func (f *forwarder) awaitLeader(
-	election context.Context, c Manager, r *http.Request,
-) (self bool, id, addr string, err error) {
+func (f *forwarder) awaitLeader(began time.Time, c Manager, r *http.Request) (self bool, id, addr string, err error) {
 	for {
 		if self, id, addr := c.Leader(); self || addr != "" {
 			if !self && r.Header.Get(headerForwarded) != "" {
@@ -190,13 +188,19 @@ func (f *forwarder) awaitLeader(
 			}
 			return self, id, addr, nil
 		}
-		if !retry.Sleep(election, leaderPoll) {
+		if !f.pause(r.Context(), began) {
 			return false, "", "", errNoLeader
 		}
 		if c, err = f.control(r); err != nil {
 			return false, "", "", err
 		}
 	}
+}
+
+// pause waits until a request may look for the leader again. It returns false if the request has waited long enough.
+func (f *forwarder) pause(ctx context.Context, began time.Time) bool {
+	isWorthIt := time.Since(began) < electionTimeout || f.elections != nil && f.elections.Electing()
+	return isWorthIt && retry.Sleep(ctx, leaderPoll)
 }
 
 // forward sends a request to the leader and passes the response on. A leader that is cut off may never respond: forward

@@ -42,7 +42,7 @@ func TestRequestsWaitForAStartingManager(t *testing.T) {
 		w := outer.inBubble(t)
 		active, began := w.local.Info(), time.Now()
 		w.local.set(swarm.Info{LocalNodeState: swarm.LocalNodeStatePending}, nil, errNever)
-		if a := w.do("GET", "/services", nil); a.status != 503 || time.Since(began) < managerTimeout {
+		if a := w.do("GET", "/services", nil); a.status != 503 || time.Since(began) < startupTimeout {
 			t.Errorf("a start that hangs: %+v after %s", a, time.Since(began))
 		}
 		time.AfterFunc(3*time.Second, func() { w.local.set(active, w.control, nil) })

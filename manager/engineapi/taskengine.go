@@ -7,6 +7,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -32,9 +33,7 @@ func (s *Server) taskEngine(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	election, cancel := context.WithTimeout(r.Context(), electionTimeout)
-	self, id, addr, err := s.forwarder.awaitLeader(election, c, r)
-	cancel()
+	self, id, addr, err := s.forwarder.awaitLeader(time.Now(), c, r)
 	switch {
 	case err != nil:
 		return err

@@ -117,7 +117,7 @@ func (p *process) open(peers []protocol.Member) (*managerProcess, error) {
 	g.raftID = g.store.Status().RaftID
 	h.raftID.Store(g.raftID)
 	if g.api, err = engineapi.New(engineapi.Config{Local: localAPI{p: g}, Engine: "unix:///nowhere", Logger: log,
-		Version: "sim"}); err != nil {
+		Version: "sim", Elections: g.store}); err != nil {
 		return nil, err
 	}
 	g.socket = g.api.Socket()

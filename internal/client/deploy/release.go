@@ -29,8 +29,9 @@ import (
 // A release is one deployment or rollback in a stack's history. The command sends the leader reports of its state,
 // periodically and at the end. Of concurrent deployments, the one that began last wins: it overtakes the others.
 
-// reportTimeout limits a report. The last one follows the command's own time limit, or Ctrl-C.
-const reportTimeout = 5 * time.Second
+// reportTimeout limits a report, which may wait for slow disks. The last one follows the command's own time limit, or
+// Ctrl-C.
+const reportTimeout = 15 * time.Second
 
 // release records a deployment in the history of its stack. The zero release records nothing.
 type release struct {
