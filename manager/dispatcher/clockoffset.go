@@ -9,6 +9,9 @@ const (
 	// clockSamples is how many heartbeats are used to measure a node's clock. The time that a heartbeat travels makes the
 	// clock seem behind, and a stall on either side makes that time long. The best of several samples is close.
 	clockSamples = 8
+	// steadyClock is how little a sample differs from the one before if neither has waited. It is less than the shortest
+	// time between heartbeats.
+	steadyClock = 20 * time.Millisecond
 	// maxClockOffset is how far a node's clock may differ from the leader's before this is logged. Certificates tolerate
 	// an hour (see package identity); logs and events become confusing much earlier.
 	maxClockOffset = 2 * time.Second
@@ -19,6 +22,7 @@ type clockOffset struct {
 	mu       sync.Mutex
 	samples  [clockSamples]time.Duration // guarded by mu; a ring
 	n        int                         // guarded by mu; number of samples taken
+	last     time.Duration               // guarded by mu; the latest sample
 	tooLarge bool                        // guarded by mu; a too large offset was reported
 }
 
@@ -27,8 +31,16 @@ type clockOffset struct {
 func (c *clockOffset) add(sample time.Duration) (offset time.Duration, changed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.samples[c.n%clockSamples] = sample
-	c.n++
+	// A wrong clock is wrong by the same time in each sample. The heartbeats that a stalled leader reads late have each
+	// waited for another time, and there may be any number of them, so together they count as one sample.
+	if c.n > 0 && (sample-c.last).Abs() > steadyClock {
+		newest := &c.samples[(c.n-1)%clockSamples]
+		*newest = max(*newest, sample)
+	} else {
+		c.samples[c.n%clockSamples] = sample
+		c.n++
+	}
+	c.last = sample
 	offset, known := c.valueLocked()
 	if !known {
 		return 0, false

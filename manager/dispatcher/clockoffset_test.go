@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -61,5 +62,31 @@ func TestClockOffsetIgnoresDelayedHeartbeats(t *testing.T) {
 	}
 	if said != 2 {
 		t.Errorf("a clock that is right again is named %d times", said-1)
+	}
+}
+
+// While the leader stalls, heartbeats pile up on the connection.
+func TestStalledLeaderBlamesNoClock(t *testing.T) {
+	for _, interval := range []time.Duration{25 * time.Millisecond, 250 * time.Millisecond} {
+		var backlog, growing []time.Duration // how long each heartbeat has waited
+		for waited := 30 * time.Second; waited >= 0; waited -= interval {
+			backlog = append(backlog, waited)
+			growing = append(growing, 30*time.Second-waited)
+		}
+		prompt := make([]time.Duration, clockSamples)
+		for name, waits := range map[string][]time.Duration{
+			"one stall":              slices.Concat(prompt, backlog),
+			"at the session's start": slices.Concat(backlog, prompt),
+			"one after the other":    slices.Concat(prompt, slices.Repeat(backlog, 2*clockSamples)),
+			"falling behind":         slices.Concat(prompt, growing),
+		} {
+			var c clockOffset
+			for _, waited := range waits {
+				if offset, _ := c.add(-waited); offset != 0 {
+					t.Errorf("%s, a heartbeat every %v: the offset is %v", name, interval, offset)
+					break
+				}
+			}
+		}
 	}
 }
