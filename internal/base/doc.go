@@ -25,6 +25,7 @@
 //   - enginedial connects to a Docker Engine.
 //   - retry computes backoff delays, wakeup wakes a loop, and logthrottle keeps a repeated failure from filling the
 //     log.
+//   - keyderivation runs one scrypt at a time, and returns its memory.
 //   - beat makes periodic loops wake at the same moments.
 //   - protoconflict lets two libraries register the same protobuf name.
 package base

@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/crypto/chacha20poly1305"
 	"golang.org/x/crypto/scrypt"
+
+	"github.com/miniswarm/miniswarm/internal/base/keyderivation"
 )
 
 const (
@@ -112,7 +114,9 @@ func (s Secret) derive(k kdf) ([]byte, error) {
 			return nil, fmt.Errorf("the backup's header has an unsupported key-derivation cost %d: "+
 				"the file is damaged, or from a newer version of miniswarm; upgrade, or use another backup", k.N)
 		}
-		return scrypt.Key([]byte(s.passphrase), k.Salt, k.N, scryptR, scryptP, chacha20poly1305.KeySize)
+		return keyderivation.Run(func() ([]byte, error) {
+			return scrypt.Key([]byte(s.passphrase), k.Salt, k.N, scryptR, scryptP, chacha20poly1305.KeySize)
+		})
 	}
 	return nil, fmt.Errorf("unsupported key derivation %q: the backup was written by a newer version of miniswarm; "+
 		"upgrade miniswarm on this machine", k.Name)

@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 	"reflect"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
@@ -200,5 +202,20 @@ func TestAFailingReaderIsNotCalledDamage(t *testing.T) {
 		if !errors.Is(err, syscall.EIO) || strings.Contains(err.Error(), "damaged") {
 			t.Fatalf("after %d bytes: %v, want the reader's error and no word of damage", n, err)
 		}
+	}
+}
+
+func TestAPassphraseLeavesNoMemoryBehind(t *testing.T) {
+	pass, err := ParseSecret("correct horse")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var before, after runtime.MemStats
+	debug.FreeOSMemory()
+	runtime.ReadMemStats(&before)
+	write(t, pass, "hello")
+	runtime.ReadMemStats(&after)
+	if grown := int64(after.HeapSys-after.HeapReleased) - int64(before.HeapSys-before.HeapReleased); grown > 32<<20 {
+		t.Errorf("the heap has grown by %d MiB", grown>>20)
 	}
 }

@@ -17,6 +17,8 @@ import (
 	"strings"
 
 	"filippo.io/age"
+
+	"github.com/miniswarm/miniswarm/internal/base/keyderivation"
 )
 
 // This file reads and verifies a full backup as a stream. The backup is a tar archive of parts: the index, the
@@ -112,13 +114,21 @@ func decrypt(in *bufio.Reader, key string) (*bufio.Reader, error) {
 		return nil, ErrNeedsKey
 	}
 	identity.SetMaxWorkFactor(maxWorkFactor)
-	plain, err := age.Decrypt(in, identity)
+	plain, err := age.Decrypt(in, boundedIdentity{identity})
 	if _, wrong := errors.AsType[*age.NoIdentityMatchError](err); wrong {
 		return nil, fmt.Errorf("%w; use the key that the backup was made with", ErrKey)
 	} else if err != nil {
 		return nil, damaged("its beginning", err)
 	}
 	return bufio.NewReader(plain), nil
+}
+
+// boundedIdentity derives its key through [keyderivation.Run]. Reading the header may take long, and stays outside.
+type boundedIdentity struct{ age.Identity }
+
+// Unwrap implements [age.Identity].
+func (b boundedIdentity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
+	return keyderivation.Run(func() ([]byte, error) { return b.Identity.Unwrap(stanzas) })
 }
 
 func (r *Reader) readIndex(key string) error {

@@ -5,9 +5,10 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"fmt"
-	"runtime"
 
 	"golang.org/x/crypto/scrypt"
+
+	"github.com/miniswarm/miniswarm/internal/base/keyderivation"
 )
 
 // A seal follows each part of a backup. It has the part's SHA-256 and an HMAC of that sum, to detect corruption and
@@ -24,9 +25,9 @@ const (
 type sealKey []byte
 
 func newSealKey(key, clusterID string) (sealKey, error) {
-	runtime.GC() // so that the memory of age's scrypt is used again
-	defer runtime.GC()
-	return scrypt.Key([]byte(key), []byte("miniswarm backup seals "+clusterID), 1<<workFactor, 8, 1, sha256.Size)
+	return keyderivation.Run(func() ([]byte, error) {
+		return scrypt.Key([]byte(key), []byte("miniswarm backup seals "+clusterID), 1<<workFactor, 8, 1, sha256.Size)
+	})
 }
 
 // comment returns the text of the seal of a part with that sum.

@@ -8,10 +8,11 @@ import (
 	"fmt"
 	"hash"
 	"io"
-	"runtime"
 	"sync"
 
 	"filippo.io/age"
+
+	"github.com/miniswarm/miniswarm/internal/base/keyderivation"
 )
 
 // This file writes a full backup as a tar stream, which age may encrypt. Each item is a part, and is followed by a
@@ -54,8 +55,8 @@ func NewWriter(dest io.Writer, key string, index Index, plain bool) (_ *Writer, 
 			return nil, fmt.Errorf("cannot encrypt the backup: %w", err)
 		}
 		recipient.SetWorkFactor(workFactor)
-		runtime.GC() // so that the memory of the state's scrypt is used again
-		if w.encrypted, err = age.Encrypt(dest, recipient); err != nil {
+		w.encrypted, err = keyderivation.Run(func() (io.WriteCloser, error) { return age.Encrypt(dest, recipient) })
+		if err != nil {
 			return nil, fmt.Errorf("cannot write the backup: %w", err)
 		}
 		w.out = w.encrypted
