@@ -62,13 +62,8 @@ func between(r *rand.Rand, least, most time.Duration) time.Duration {
 
 // slowStore makes commits take longer than a node may be silent, while one worker needs a new session.
 func (w *world) slowStore(r *rand.Rand) {
-	setDelay := func(d time.Duration) {
-		for _, h := range w.hosts[:w.managers] {
-			h.disk.set(func() { h.disk.syncDelay = d })
-		}
-	}
-	setDelay(between(r, 3500*time.Millisecond, 4*time.Second))
-	defer setDelay(0)
+	w.setSyncDelay(between(r, 3500*time.Millisecond, 4*time.Second))
+	defer w.setSyncDelay(0)
 	w.net.closeHost(w.managers, true)
 	other := w.hosts[w.managers+1]
 	if w.waitUntil(4*time.Second, func() bool { return time.Since(other.process().agent.Status().Heard) > time.Second }) {
