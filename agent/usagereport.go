@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
@@ -49,16 +47,17 @@ func (a *Agent) reportUsage(ctx context.Context) error {
 	}
 }
 
-// containersToSample returns the containers of the running tasks.
+// containersToSample returns the containers of the tasks that run or are starting. The memory of a starting one would
+// otherwise count twice for the scheduler: as used, and as needed.
 func (w *worker) containersToSample() (running []meter.Container) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for id, r := range w.tasks {
 		_, st := r.current()
-		if st.State != swarm.TaskStateRunning {
+		if r.ctl == nil || !isStartingOrRunning(st.State) {
 			continue
 		}
-		if c := st.ContainerStatus; c != nil && c.PID > 0 && c.ContainerID != "" {
+		if c, _ := r.ctl.Status(); c.PID > 0 && c.ContainerID != "" {
 			running = append(running, meter.Container{TaskID: id, ID: c.ContainerID, PID: c.PID})
 		}
 	}

@@ -44,6 +44,8 @@ type tables struct {
 	byService taskIndex
 	byNode    taskIndex
 	index     uint64
+	// memory is no part of the replicated state, see memory.go.
+	memory *Memory
 }
 
 // State has the tables as they can be changed. It has one owner: Apply, Restore and Snapshot must not be called

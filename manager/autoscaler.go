@@ -57,7 +57,9 @@ func (a *autoscaler) run(ctx context.Context, readUsage func(func(*usage.History
 			continue
 		}
 		var steps []autoscale.Step
-		readUsage(func(h *usage.History) { steps = scaler.Observe(h, snap, now) })
+		readUsage(func(h *usage.History) {
+			steps, snap = scaler.Observe(h, snap, now), snap.WithMemory(h.Memory(snap, now))
+		})
 		scaler.Decide(snap, steps, now)
 		decisions := make(map[string]autoscale.Decision, len(steps))
 		for _, step := range steps {

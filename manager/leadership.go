@@ -111,7 +111,7 @@ func (m *Manager) lead(ctx context.Context, former dispatcher.Former) error {
 	defer m.setDispatcher(nil)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return d.Run(ctx, watch.Start, watch.Events()) })
-	g.Go(func() error { return m.runOrchestrator(ctx) })
+	g.Go(func() error { return m.runOrchestrator(ctx, d) })
 	g.Go(func() error { return m.watchRotation(ctx, d) })
 	g.Go(func() error { return m.runRoleManager(ctx) })
 	g.Go(func() error { return m.runTimedWork(ctx) })
@@ -152,7 +152,7 @@ func (m *Manager) createCluster(ctx context.Context) error {
 
 // runOrchestrator runs the orchestrator loop. When the loop is busy for so long that its watch ends, only the loop is
 // restarted, so that the sessions of agents are not interrupted.
-func (m *Manager) runOrchestrator(ctx context.Context) error {
+func (m *Manager) runOrchestrator(ctx context.Context, d *dispatcher.Dispatcher) error {
 	for {
 		watch := m.cfg.Store.Watch(watchBuffer)
 		l := &orchestratorLoop{
@@ -164,6 +164,7 @@ func (m *Manager) runOrchestrator(ctx context.Context) error {
 			decisions: m.decisions,
 			subscribe: m.subscribe,
 			scalings:  m.autoscaler.steps,
+			measured:  measuredMemory{readUsage: d.Usage},
 			now:       m.cfg.Now,
 			began:     m.beginPass,
 			ended:     m.endPass,

@@ -47,6 +47,7 @@ type orchestratorLoop struct {
 	subscribe <-chan *subscriber
 	scalings  <-chan autoscale.Step // to be recorded
 	recorder  recorder
+	measured  measuredMemory
 	now       func() time.Time
 	// began and ended are called at the start and end of each pass; ended gets the number of planned changes.
 	began         func()
@@ -63,10 +64,18 @@ func (l *orchestratorLoop) run(ctx context.Context, start *cluster.Snapshot) err
 	defer timer.Stop()
 	defer l.recorder.end()
 	for {
+		var lookForRoom <-chan time.Time
+		if l.planner.WaitsForMemory() {
+			lookForRoom = time.After(memoryRetry)
+		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-timer.C:
+		case <-lookForRoom:
+			if !l.measured.refresh(l.store.Snapshot()) {
+				continue
+			}
 		case s := <-l.subscribe:
 			l.recorder.subscribers = append(l.recorder.subscribers, s)
 		case step := <-l.scalings:
@@ -95,7 +104,8 @@ func (l *orchestratorLoop) pass(ctx context.Context) (time.Duration, error) {
 	changes := 0
 	l.began()
 	defer func() { l.ended(changes) }()
-	plan := l.recorder.plan(l.planner, snap, now, l.ids)
+	l.measured.refresh(snap)
+	plan := l.recorder.plan(l.planner, snap.WithMemory(l.measured.memory), now, l.ids)
 	changes = len(plan.Changes)
 	l.decisions.add(plan.Decisions)
 	if err := l.commit(ctx, now, plan.Changes); err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/job/jobstarter"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -62,6 +63,9 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 			} else if worthWarning(err) {
 				m.cfg.Logger.Warn("judgement of update not confirmed", "service", svc.Spec.Name, "err", err, "todo", todo)
 			}
+		}
+		if !rebalancer.Next(snap).IsZero() {
+			m.Usage(func(h *usage.History) { snap = snap.WithMemory(h.Memory(snap, time.Now())) })
 		}
 		for moves := range slices.Chunk(rebalancer.Due(snap, now), maxBatch) {
 			var changes []cluster.Change

@@ -22,10 +22,11 @@ type pass struct {
 // is not committed, or only a part of it, the next plan has the missing changes again, so a plan may be dropped.
 func (p *Planner) Next(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) Plan {
 	p.setTime(snap, now)
+	p.accounts.SetMemory(snap)
 	tx := newDraft(p, snap, ids)
 	x := &pass{Planner: p, tx: tx}
 	x.attacher = attacher{tx: tx, allocator: p.allocator, attachments: make(map[*node]map[string]string)}
-	x.placer = placer{tx: tx, allocator: p.allocator, attacher: &x.attacher}
+	x.placer = placer{tx: tx, allocator: p.allocator, attacher: &x.attacher, lackMemory: p.lackMemory}
 
 	x.markDue()
 	p.allocator.allocateNetworks(tx) // gives new networks their subnets and VXLAN ids (networkalloc.go)
@@ -151,6 +152,7 @@ func (x *pass) place() {
 		x.placer.assignAttachments(slices.Sorted(maps.Keys(x.attachmentTasks)))
 	}
 	x.retryScheduling, x.allocator.retryAllocation = false, false
+	x.retryForMemory()
 	x.placer.schedule()
 }
 

@@ -184,7 +184,9 @@ func groupNode(tx *draft, s *service, t *cluster.Task, preferred string) string 
 	}
 	suitable := make(map[string]bool)
 	for _, row := range tx.accounts.Explain(t, tx.now).Table {
-		candidates, suitable[row.NodeID] = append(candidates, row.NodeID), row.Fits
+		// The nodes with room come first, but a group starts even without.
+		candidates = append(candidates, row.NodeID)
+		suitable[row.NodeID] = row.Fits || row.LacksOnly(scheduler.FilterMemory)
 	}
 	penalty := make(map[string]int)
 	for _, member := range members {

@@ -44,6 +44,8 @@ type Planner struct {
 	retryScheduling bool
 	// pendingServices has the services with tasks that have no node.
 	pendingServices map[*service]struct{}
+	// lackMemory has those of them with a task that the last pass left waiting for memory.
+	lackMemory map[*service]struct{}
 	// attachmentTasks has the ids of tasks without a service that need an address or have ended. Each stands for a
 	// container that a user attached to a network.
 	attachmentTasks map[string]struct{}
@@ -65,6 +67,7 @@ func New(opts Options) *Planner {
 		changedNodes:    make(map[string]nodeEvent),
 		changedGroups:   make(map[volumeplace.GroupID]struct{}),
 		pendingServices: make(map[*service]struct{}),
+		lackMemory:      make(map[*service]struct{}),
 		attachmentTasks: make(map[string]struct{}),
 		oneOffs:         make(map[string]struct{}),
 	}

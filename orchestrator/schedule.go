@@ -27,6 +27,8 @@ type placer struct {
 	tx        *draft
 	allocator *allocator
 	attacher  *attacher
+	// lackMemory is the planner's.
+	lackMemory map[*service]struct{}
 	// retried is set when the pass tries again to schedule tasks that were pending.
 	retried bool
 	// managersCompare caches the result of managersCompareAddresses.
@@ -124,8 +126,10 @@ func (pc *placer) scheduleGroup(s *service, tasks []*cluster.Task) {
 	var lost []scheduler.Placement // placements of tasks that got no addresses
 	for i, t := range tasks {
 		if i >= len(res.Placements) {
+			if !saysNoMoreAboutMemory(t.Status.Err, res.Explanation) { // such tasks are tried in every pass
+				waiting = append(waiting, t.ID)
+			}
 			pc.keepPending(s, t, swarm.TaskStatePending, messagePending, res.Explanation)
-			waiting = append(waiting, t.ID)
 			continue
 		}
 		if err := pc.assign(s, t, res.Placements[i], nets, messageAssigned); err != "" {
@@ -269,6 +273,12 @@ func (pc *placer) assign(s *service, t *cluster.Task, pl scheduler.Placement, ne
 
 // keepPending writes into a task why it has no node yet. A stored task is written only if the reason has changed.
 func (pc *placer) keepPending(s *service, t *cluster.Task, state swarm.TaskState, message, err string) {
+	if lacksMemory(err) {
+		pc.lackMemory[s] = struct{}{}
+	}
+	if saysNoMoreAboutMemory(t.Status.Err, err) {
+		return
+	}
 	advised := err + pendingHint(t, err)
 	if t.CreatedAt.IsZero() {
 		t.Status, t.Details = swarm.TaskStatus{Timestamp: pc.tx.now, State: state, Message: message, Err: advised}, nil
@@ -291,6 +301,8 @@ func pendingHint(t *cluster.Task, explanation string) string {
 		return "; to allow what the task needs, run 'miniswarm node update --allow " +
 			cluster.Needs(t.Spec.ContainerSpec).String() +
 			" NODE', which replaces the list in the node's label " + cluster.LabelAllow
+	case statuscode.NoMemory.In(explanation):
+		return "; it starts once a node has room: add a node, or run fewer replicas"
 	case statuscode.NoDataPlane.In(explanation):
 		return "; 'miniswarm doctor --all' says why they are unavailable"
 	}

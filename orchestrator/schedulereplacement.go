@@ -53,16 +53,20 @@ func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (other
 	var lenders []*cluster.Task
 	schedule := func(t *cluster.Task, v volumeplace.Destination, preferred string, why *scheduler.Decision) {
 		old := predecessor(pc.tx, s, t)
+		if old != nil && !waitsFor(t, old) && pc.mustStopFirst(s, t, old, v, tasks) {
+			t = pc.stopFirst(s, t)
+		}
 		if old == nil || !waitsFor(t, old) {
 			pc.scheduleOne(s, t, v, preferred, why)
 			return
 		}
-		pc.tx.accounts.SetTask(old, nil)
-		if pc.scheduleOne(s, t, v, preferred, why) == old.NodeID {
-			lenders = append(lenders, old)
-		} else {
-			pc.tx.accounts.SetTask(nil, old)
-		}
+		pc.inPlaceOf(old, func() {
+			if pc.scheduleOne(s, t, v, preferred, why) == old.NodeID {
+				lenders = append(lenders, old)
+			} else {
+				pc.tx.accounts.SetTask(nil, old)
+			}
+		})
 	}
 	var free []*cluster.Task
 	alike := false // the volumes leave the remaining tasks without a home to the scheduler

@@ -35,6 +35,10 @@ type Accounts struct {
 	// failuresSwept is when old failures were last removed.
 	failuresSwept time.Time
 
+	// memory is nil without measurements. vacated is the node of [Accounts.Vacate].
+	memory  *cluster.Memory
+	vacated *node
+
 	// overlays has the ids of the networks that data planes carry.
 	overlays map[string]struct{}
 	// encrypted has the ids of the encrypted networks. The value is true for the ingress network.
@@ -66,8 +70,10 @@ type node struct {
 	cpu, mem int64
 	// usedCPU and usedMem are the reservations of the tasks on it.
 	usedCPU, usedMem int64
-	generic          map[string]*genericAccount
-	ports            map[hostPort][]portHolder
+	// takenMem is what they take of the measured memory.
+	takenMem int64
+	generic  map[string]*genericAccount
+	ports    map[hostPort][]portHolder
 	// tasks counts the tasks that use resources, active those among them that are wanted.
 	tasks, active int32
 }
@@ -98,6 +104,7 @@ func New() *Accounts {
 func FromSnapshot(snap *cluster.Snapshot) *Accounts {
 	a := New()
 	a.SetIndex(snap.Index())
+	a.memory = snap.Memory()
 	a.SetCluster(snap.Cluster())
 	for n := range snap.Nodes() {
 		a.SetNode(n)
@@ -328,6 +335,7 @@ func (a *Accounts) addTask(t *cluster.Task, sign int32) {
 		nd.usedCPU += int64(sign) * r.NanoCPUs
 		nd.usedMem += int64(sign) * r.MemoryBytes
 	}
+	nd.takenMem += int64(sign) * a.memoryOf(t)
 	nd.claim(t.GenericResources, int64(sign))
 	if t.Endpoint != nil {
 		for _, p := range t.Endpoint.Ports {

@@ -46,6 +46,7 @@ func (j *bookings) end(of *requirements) {
 func (a *Accounts) bookTasks(nd *node, d *requirements, s *taskCounts, n int32) {
 	nd.usedCPU += int64(n) * d.cpu
 	nd.usedMem += int64(n) * d.mem
+	nd.takenMem += int64(n) * bookable(d.need)
 	for _, p := range d.ports {
 		nd.holdPort(p, d.holder, n)
 	}

@@ -124,6 +124,11 @@ func (v *NodeResult) Lacks() string {
 	return strings.Join(lacks, "; ")
 }
 
+// LacksOnly reports whether no other filter than f excludes the node.
+func (v *NodeResult) LacksOnly(f Filter) bool {
+	return !slices.ContainsFunc(v.Filters, func(r FilterResult) bool { return !r.Passed && r.Filter != f })
+}
+
 // FilterResult is the result of one filter for one node.
 type FilterResult struct {
 	Filter Filter `json:"filter"`

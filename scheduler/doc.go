@@ -25,6 +25,9 @@
 //
 // plain_test.go has this algorithm without any optimization. Property tests require equal decisions of both.
 //
+// Swarm's filters count only reservations. A further one, in memory.go, counts what replicas are measured to use. It
+// changes no placement as long as every node has room.
+//
 // # Other strategies
 //
 // A cluster may choose the strategy [Pack] instead. Step 2 then ranks the fullest node first, and in step 4 each node

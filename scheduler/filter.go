@@ -39,6 +39,8 @@ const (
 	FilterMaxReplicas
 	// FilterFeatureLevel needs a version of miniswarm that has the features of the task.
 	FilterFeatureLevel
+	// FilterMemory needs room for what the replicas of the service are measured to use.
+	FilterMemory
 	// FilterStrategy needs a score from a [ScoreFunc]. Only simulations have this filter.
 	FilterStrategy
 
@@ -123,6 +125,13 @@ var filters = [...]filter{
 		id: FilterMaxReplicas, name: "max-replicas", text: statuscode.MaxReplicas, detail: maxReplicasDetail,
 		applies:  func(d *requirements) bool { return d.max > 0 },
 		capacity: func(d *requirements, _ *node, serviceTasks int32) int64 { return d.max - int64(serviceTasks) },
+	},
+
+	// Swarm has neither of these.
+	{
+		id: FilterMemory, name: "memory", text: statuscode.NoMemory, detail: memoryDetail,
+		applies:  func(d *requirements) bool { return d.need > 0 },
+		capacity: memoryCapacity,
 	}, {
 		id: FilterStrategy, name: "strategy",
 		applies: func(*requirements) bool { return false }, // scores.go checks it, after all others

@@ -50,8 +50,9 @@ func (a *Accounts) Place(g Group, now time.Time) Result {
 		res.Explanation = p.explanation()
 	}
 	p.summarize(&res.Decision, g, now)
-	res.Decision.Explanation = res.Explanation
 	p.finish()
+	res.Explanation = p.withMemory(res.Explanation, a.sorted()) // the rooms count this group's tasks
+	res.Decision.Explanation = res.Explanation
 	return res
 }
 
@@ -81,8 +82,11 @@ func (a *Accounts) Check(t *cluster.Task, nodeID string, _ time.Time) (Placement
 	}
 	d := a.requirementsOf(t)
 	d.holder.task = t.ID
+	if isFirstOnOwnNode := t.NodeID != "" && d.service.count(nd.num) == 0; isFirstOnOwnNode || d.service == nil {
+		d.exempt = nd
+	}
 	if f := d.firstFailed(nd); f != filterNone {
-		return Placement{}, f.explanation(1)
+		return Placement{}, d.withMemory(f.explanation(1), []*node{nd})
 	}
 	p := groupPlacement{a: a, requirements: d, left: 1}
 	p.assign(nd)

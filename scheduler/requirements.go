@@ -27,6 +27,10 @@ type requirements struct {
 	unsatisfiable bool // no node can satisfy the request for generic resources
 	ports         []hostPort
 	max           int64 // limit per node, 0 for none
+	// need is the estimate of the memory filter, 0 for none. exempt takes one task even without room, and may be nil.
+	need   int64
+	exempt *node
+	memory *cluster.Memory
 	// holder is the user of the booked host ports.
 	holder portHolder
 	// key identifies the group in Accounts.pending.
@@ -37,6 +41,7 @@ func (a *Accounts) requirementsOf(t *cluster.Task) *requirements {
 	d := &requirements{
 		serviceID: t.ServiceID, service: a.services[t.ServiceID], eligible: a.eligibleFor(t), spec: &t.Spec,
 		holder: portHolder{service: t.ServiceAnnotations.Name}, pack: a.strategy.Packs(t),
+		need: a.needOf(t), exempt: a.vacated, memory: a.memory,
 	}
 	d.rules = &d.eligible.rules
 	d.key = pendingKey{versionOf(t), d.eligible.key}
@@ -59,6 +64,9 @@ func (a *Accounts) requirementsOf(t *cluster.Task) *requirements {
 			d.limits |= 1 << i
 		}
 	}
+	if isFirst := d.service == nil; isFirst && d.need > 0 && d.exempt == nil {
+		d.exempt = a.lastResort(d) // a service's first replica always starts
+	}
 	return d
 }
 
@@ -71,7 +79,7 @@ func (d *requirements) equal(o *requirements) bool {
 	if d.cpu != o.cpu || d.mem != o.mem || d.resources != o.resources {
 		return false
 	}
-	if d.unsatisfiable != o.unsatisfiable || d.max != o.max {
+	if d.unsatisfiable != o.unsatisfiable || d.max != o.max || d.need != o.need || d.exempt != o.exempt {
 		return false
 	}
 	return slices.Equal(d.generic, o.generic) && slices.Equal(d.ports, o.ports)

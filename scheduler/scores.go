@@ -155,7 +155,7 @@ func (a *Accounts) placeByScores(g Group, now time.Time) Result {
 	}
 	res := Result{Placements: p.placements}
 	if p.left > 0 {
-		res.Explanation = p.explanation()
+		res.Explanation = p.withMemory(p.explanation(), a.sorted())
 	}
 	d := &res.Decision
 	p.summarize(d, g, now)

@@ -178,6 +178,7 @@ func (w *World) load(snap *cluster.Snapshot, failures []scheduler.Failures) {
 		}
 	}
 	w.state.RestoreIndex(snap.Index(), modified)
+	w.state.SetMemory(snap.Memory())
 	w.planner = orchestrator.New(orchestrator.Options{})
 	w.planner.Resume(snap, failures)
 	w.passDue, w.frame = true, Frame{Before: snap}

@@ -44,6 +44,8 @@ type change struct {
 	strategy          scheduler.Strategy
 	// behavior says what the new tasks do in a simulation.
 	behavior simulate.Behavior
+	// memoryUse is what each replica of a new service uses in a simulation, 0 for next to nothing.
+	memoryUse int64
 	// event is a change of the traffic or the time. A sandbox plays it for at least as long as it lasts.
 	event simulate.Event
 	lasts time.Duration
@@ -175,6 +177,8 @@ func (c *change) readNewService(f form) error {
 	}
 	replicas, replicasErr := f.number("replicas", 0, simulate.MaxTasks)
 	reservations, resourcesErr := f.resources()
+	use, useErr := form{"memory": f["uses"]}.resources()
+	c.memoryUse = use.MemoryBytes
 	task := swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: f["image"]}, Placement: &swarm.Placement{}}
 	if reservations.NanoCPUs > 0 || reservations.MemoryBytes > 0 {
 		task.Resources = &swarm.ResourceRequirements{Reservations: &reservations}
@@ -193,7 +197,7 @@ func (c *change) readNewService(f form) error {
 		Annotations: swarm.Annotations{Name: f["name"], Labels: f.addLabel(nil)}, TaskTemplate: task,
 		Mode: swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &replicas}},
 	}
-	return cmp.Or(replicasErr, resourcesErr)
+	return cmp.Or(replicasErr, resourcesErr, useErr)
 }
 
 func (c *change) readNewNodes(f form, snap *cluster.Snapshot) error {
@@ -264,6 +268,9 @@ func (c *change) Apply(w *simulate.World) error {
 	case c.editService != nil:
 		return putService(w, service.ID, &service.Spec, c.editService)
 	case c.create != nil:
+		if c.memoryUse > 0 {
+			w.MeasureMemory(c.create.Name, c.memoryUse)
+		}
 		return putService(w, "", c.create, func(*swarm.ServiceSpec) {})
 	case c.strategy != "":
 		return w.SetStrategy(c.strategy)

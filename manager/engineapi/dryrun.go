@@ -173,7 +173,7 @@ func (l simulationLimiter) run(ctx context.Context, c Manager, simulate func(*cl
 	if err != nil {
 		return err
 	}
-	return simulate(snap)
+	return simulate(withMemory(c, snap))
 }
 
 // dryRunNodes tells what a change of nodes would do. Nothing is stored.

@@ -30,7 +30,7 @@ func explainTask(c Manager, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return reply(w, http.StatusOK, explain.New(snap, c.Decisions, time.Now()).Task(t))
+	return reply(w, http.StatusOK, explain.New(withMemory(c, snap), c.Decisions, time.Now()).Task(t))
 }
 
 func (s *Server) explainService(c Manager, w http.ResponseWriter, r *http.Request) error {
@@ -55,6 +55,7 @@ func (s *Server) explainService(c Manager, w http.ResponseWriter, r *http.Reques
 		v = usage.Verdict{}
 	}
 	state := autoscaleState(c, svc)
+	snap = withMemory(c, snap)
 	if httpapi.Flag(r, "summary") {
 		text := s.explainIndex.Load().Summary(snap, c.Decisions, svc, limit)
 		httpapi.WriteJSON(w, http.StatusOK, api.Summary{Text: text + loadText(v, state, svc)})

@@ -27,6 +27,12 @@ func readUsage(c Manager, read func(*usage.History)) error {
 	return apierror.Unavailable("resource usage is only available from the leader: %s", hint)
 }
 
+// withMemory returns the snapshot with the measurements that the scheduler has. Only the leader knows them.
+func withMemory(c Manager, snap *cluster.Snapshot) *cluster.Snapshot {
+	c.Usage(func(h *usage.History) { snap = snap.WithMemory(h.Memory(snap, time.Now())) })
+	return snap
+}
+
 // showStats responds with the current node stats, and the service stats of all or the named services.
 func showStats(c Manager, w http.ResponseWriter, r *http.Request) error {
 	replicas, err1 := httpapi.Bool(r, "replicas")

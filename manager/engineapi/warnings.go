@@ -2,12 +2,14 @@ package engineapi
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/warnings"
+	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // nodeWarnings tells which replicas a change of a node would separate from their volumes. Nothing is stored.
@@ -39,6 +41,9 @@ func (f *forwarder) serviceWarnings(c Manager, w http.ResponseWriter, r *http.Re
 	}
 	// A command that probes the domains itself knows more about why requests fail, and sends requests=false.
 	options := warnings.Options{FailingRequests: r.URL.Query().Get("requests") != "false", Unchecked: f.isUnchecked}
+	options.StoppedFirst = func(taskID string) bool {
+		return slices.ContainsFunc(c.Decisions(taskID), orchestrator.Decision.StopsFirst)
+	}
 	return reply(w, http.StatusOK, warnings.ForService(r.Context(), c, snap, svc, options))
 }
 

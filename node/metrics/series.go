@@ -447,7 +447,7 @@ var clusterSeries = []series{
 		help: "Tasks without a node, by the requirement that nodes do not meet: ready (is ready and active), " +
 			"resource, plugin (has the volume, network and log drivers), constraint, platform, " +
 			"data-plane (serves overlay networks and the routing mesh), privileged, devices, gpus, host-port, " +
-			"max-replicas, feature-level, other. A task counts for each of its reasons.",
+			"max-replicas, memory, feature-level, other. A task counts for each of its reasons.",
 		labels: []string{"reason"},
 		read:   leader(pending),
 	},

@@ -29,7 +29,7 @@ const kinds = {
     text: 'a service is deployed',
     fields: {
       name: 'shop', image: 'nginx:alpine', replicas: '3', label: '', cpus: '', memory: '', constraint: '', spread: '',
-      behavior: '',
+      uses: '', behavior: '',
     },
     real: true,
   },
@@ -49,7 +49,7 @@ const captions = {
   image: ['Image', 'web:2'], constraint: ['Constraint', 'node.labels.zone==a'],
   spread: ['Spread over', 'node.labels.zone'], behavior: ['Its tasks'], minutes: ['Minutes'],
   users: ['Users (3 s think time)'], rate: ['Requests per second'], cost: ['CPU time per request', '5ms'],
-  autoscale: ['Policy, or "off"', 'min=2,max=12,cpu=0.5'],
+  uses: ['Memory really used', '1G'], autoscale: ['Policy, or "off"', 'min=2,max=12,cpu=0.5'],
 };
 
 /**
@@ -76,7 +76,7 @@ function currentChange() {
   /** @type {import('./types.js').Change} */
   const change = { kind };
   for (const [field, preset] of Object.entries(kinds[kind].fields)) {
-    if (field === 'behavior' && !isSimulated()) continue;
+    if (['behavior', 'uses'].includes(field) && !isSimulated()) continue;
     const present = field === 'cost' ? state.load?.traffic?.[change.service]?.cost : undefined;
     const choices = choicesOf(field);
     const fitting = field === 'node' && choices ? lastNodeFor(kind) : undefined;

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,6 +26,9 @@ func (e *Explainer) replacement(t *cluster.Task, recorded []orchestrator.Decisio
 		if d.Kind == orchestrator.Restart && lost != nil {
 			return "replaces a task: " + d.Reason
 		}
+	}
+	if slices.ContainsFunc(recorded, orchestrator.Decision.StopsFirst) {
+		return statuscode.StopsFirst.Text()
 	}
 	old := e.snap.Task(t.Replaces)
 	if old == nil || old.NodeID == "" || old.NodeID == t.NodeID {

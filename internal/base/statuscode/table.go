@@ -57,6 +57,16 @@ var (
 	HostPort    = code("host-mode port already in use on %s", `host-mode port already in use on `)
 	MaxReplicas = code("max replicas per node limit exceed%.0s", `max replicas per node limit exceed`)
 	TooOld      = code("miniswarm is too old on %s", `miniswarm is too old on `)
+	NoMemory    = code("insufficient memory on %s", `insufficient memory on `)
+)
+
+// The texts about measured memory. MemoryNeed follows NoMemory, and StopsFirst is the reason of a decision.
+var (
+	MemoryNeed       = code("; a replica needs about %s, and there is room for %s", `; a replica needs about `)
+	MemoryUnmeasured = code("waits until the leader has measured the memory of the running replicas",
+		`waits until the leader has measured the memory`)
+	StopsFirst = code("an old replica stops before its replacement starts, because no node has the memory for both",
+		`^an old replica stops before its replacement starts`)
 )
 
 // Errors of starting tasks that wait for their health check or the baseline. HealthOverdue fails an update.

@@ -50,6 +50,9 @@ type History struct {
 	period                 time.Duration
 	nodes, tasks, services map[string]*series
 	traffic                traffic
+	// memory has the latest report of each node, and needs the last estimate for each service (memory.go).
+	memory map[string]memoryReport
+	needs  map[string]int64
 }
 
 // NewHistory returns an empty history that begins now.
@@ -57,6 +60,7 @@ func NewHistory(now time.Time) *History {
 	return &History{
 		began: now, period: time.Second,
 		nodes: map[string]*series{}, tasks: map[string]*series{}, services: map[string]*series{},
+		memory: map[string]memoryReport{},
 	}
 }
 
@@ -75,6 +79,7 @@ func (h *History) Add(snap *cluster.Snapshot, now time.Time, nodeID string, r Re
 	if snap.Node(nodeID) == nil || !h.add(h.nodes, nodeID, now, rowOf(r.Node)) {
 		return
 	}
+	h.addMemory(nodeID, r)
 	for _, sample := range r.Tasks {
 		if t := snap.Task(sample.ID); Sampled(t) && t.NodeID == nodeID {
 			if requests, known := h.traffic.ofTask(t); known {
@@ -138,6 +143,8 @@ func (h *History) Advance(snap *cluster.Snapshot, now time.Time) {
 	}
 	maps.DeleteFunc(h.services, func(id string, _ *series) bool { return snap.Service(id) == nil })
 	maps.DeleteFunc(h.nodes, func(id string, _ *series) bool { return snap.Node(id) == nil })
+	maps.DeleteFunc(h.memory, func(id string, _ memoryReport) bool { return snap.Node(id) == nil })
+	h.needs = h.estimateNeeds(snap, now)
 	h.period = nextPeriod(h.period, snap.Len(cluster.KindNode), len(h.tasks))
 }
 

@@ -47,6 +47,8 @@ type frameLine struct {
 	Pass        *simulate.Pass          `json:",omitempty"`
 	Decisions   []orchestrator.Decision `json:",omitempty"`
 	Autoscaling []autoscale.Step        `json:",omitempty"`
+	// Memory has the measurements that hold from this frame's decisions on. It is left out while they stay the same.
+	Memory *cluster.Memory `json:",omitempty"`
 }
 
 // changeLine has either Object or Removed.

@@ -138,6 +138,9 @@ func (r *reader) frame() (simulate.Frame, error) {
 	case l.Full:
 		r.state = cluster.NewState()
 	}
+	if l.Memory != nil {
+		r.state.SetMemory(l.Memory)
+	}
 	f := simulate.Frame{
 		Time: l.Time, Before: r.state.Snapshot(), Full: l.Full, Replayable: l.Replayable, Managers: l.Managers,
 		Notes: l.Notes, Silent: l.Silent, Failures: l.Failures, Pass: l.Pass, Decisions: l.Decisions,

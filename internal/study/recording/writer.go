@@ -2,6 +2,7 @@ package recording
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
@@ -20,6 +21,7 @@ type Writer struct {
 	encoder   *json.Encoder
 	mask      masker
 	templates map[templateKey]int
+	memory    *cluster.Memory // of the last frame
 }
 
 // templateKey is equal for tasks that share their template in memory.
@@ -66,10 +68,14 @@ func (w *Writer) write(f *simulate.Frame) error {
 			}
 		}
 	}
+	var newMemory *cluster.Memory
+	if m := cmp.Or(f.Before, f.Snapshot).Memory(); m != w.memory || f.Full && m != nil {
+		w.memory, newMemory = m, cmp.Or(m, &cluster.Memory{})
+	}
 	err := w.encoder.Encode(frameLine{
 		Frame: formatVersion, Time: f.Time, Index: f.Snapshot.Index(), Changes: len(changes), Full: f.Full,
 		Replayable: f.Replayable, Managers: f.Managers, Notes: f.Notes, Silent: f.Silent, Failures: f.Failures,
-		Pass: f.Pass, Decisions: maskReasons(f.Decisions), Autoscaling: f.Autoscaling,
+		Pass: f.Pass, Decisions: maskReasons(f.Decisions), Autoscaling: f.Autoscaling, Memory: newMemory,
 	})
 	if err != nil {
 		return err

@@ -34,6 +34,8 @@ const (
 
 	pausedNodeWarning = "the old version keeps running there, because updates skip paused nodes; " +
 		"to update it, run 'miniswarm node update --availability active NODE'"
+	stoppedFirstWarning = "an old replica stopped before its replacement started, because no node had the memory for " +
+		"both; for start-first updates, add memory or run fewer replicas"
 	uncheckedWarning = "its update continued unchecked: a new replica was not compared with the old ones, because a " +
 		"node did not answer or runs an earlier version of miniswarm; make sure that the service works"
 )
@@ -56,6 +58,8 @@ type Options struct {
 	FailingRequests bool
 	// Unchecked reports whether an update could not compare a task with the old replicas. It is required.
 	Unchecked func(taskID string) bool
+	// StoppedFirst reports whether a task's predecessor had to stop first, for lack of memory. It may be nil.
+	StoppedFirst func(taskID string) bool
 }
 
 // ForService collects the warnings of the nodes and the leader about a service, and groups the nodes by message.
@@ -117,6 +121,9 @@ func ForService(
 	for t := range snap.TasksOfService(svc.ID) {
 		if t.Running() {
 			running++
+		}
+		if svc.UpdateStatus != nil && t.Running() && options.StoppedFirst != nil && options.StoppedFirst(t.ID) {
+			nodes[stoppedFirstWarning] = append(nodes[stoppedFirstWarning], nodename.In(snap, t.NodeID))
 		}
 		if svc.UpdateStatus != nil && t.Running() && options.Unchecked(t.ID) &&
 			statuscode.CauseOf(t) != cluster.CauseChecked {

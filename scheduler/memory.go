@@ -1,0 +1,147 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
+)
+
+// This file is the memory filter, which Swarm does not have. It keeps a further replica off a node whose memory it
+// would exhaust. It counts like the filter for reservations, but with measured amounts (cluster.Memory): a task's need
+// is what the service's replicas use, and a node's room is what its tasks leave.
+
+// maxRoomsShown limits the nodes that the explanation of a pending task names.
+const maxRoomsShown = 5
+
+// SetMemory observes the measurements that the snapshot carries. The snapshot must have the observed tasks, and nothing
+// may be booked. If the measurements have changed, its cost grows with the size of the cluster.
+func (a *Accounts) SetMemory(snap *cluster.Snapshot) {
+	if snap.Memory() == a.memory {
+		return
+	}
+	a.memory = snap.Memory()
+	clear(a.pending)
+	for _, nd := range a.byID {
+		nd.takenMem = 0
+	}
+	for t := range snap.Tasks() {
+		if placed(t) {
+			a.byID[t.NodeID].takenMem += a.memoryOf(t)
+		}
+	}
+}
+
+// Vacate says that a task stops on the node before the next one starts. Until undo is called, the node takes one task
+// whatever its room is: a replica that takes the place of another is no further one.
+func (a *Accounts) Vacate(nodeID string) (undo func()) {
+	a.vacated = a.byID[nodeID]
+	return func() { a.vacated = nil }
+}
+
+// needOf returns the memory that a task needs before it has been measured itself, 0 if that is unknown.
+func (a *Accounts) needOf(t *cluster.Task) int64 {
+	if a.memory == nil {
+		return 0
+	}
+	need, r := a.memory.Services[t.ServiceID], t.Spec.Resources
+	if need == cluster.Unmeasured || r == nil {
+		return need
+	}
+	if r.Limits != nil && r.Limits.MemoryBytes > 0 {
+		need = min(need, r.Limits.MemoryBytes)
+	}
+	// A reservation replaces the estimate. A higher one is for the resource filter, as in Swarm.
+	if r.Reservations != nil && r.Reservations.MemoryBytes > 0 {
+		need = min(need, r.Reservations.MemoryBytes)
+	}
+	return need
+}
+
+// memoryOf returns what a placed task takes of its node's room.
+func (a *Accounts) memoryOf(t *cluster.Task) int64 {
+	if a.memory != nil {
+		if used, measured := a.memory.Tasks[t.ID]; measured {
+			return used
+		}
+	}
+	return bookable(a.needOf(t))
+}
+
+// bookable returns what a task with that need takes of its node's room.
+func bookable(need int64) int64 {
+	if need == cluster.Unmeasured {
+		return 0
+	}
+	return need
+}
+
+// room returns the memory that the node has for further replicas.
+func (d *requirements) room(nd *node) int64 {
+	all, measured := d.memory.Nodes[nd.id]
+	if !measured {
+		all = cmp.Or(nd.mem, cluster.Unmeasured-1) // a node of unknown size excludes nothing
+	}
+	return max(0, all-nd.takenMem)
+}
+
+func memoryCapacity(d *requirements, nd *node, _ int32) int64 {
+	fitting := timesFitting(d.room(nd), d.need)
+	if nd == d.exempt {
+		return max(fitting, 1)
+	}
+	return fitting
+}
+
+// lastResort returns the node with the most room if only memory keeps a task off all nodes, and nil otherwise.
+func (a *Accounts) lastResort(d *requirements) (best *node) {
+	for _, nd := range a.sorted() {
+		switch d.firstFailed(nd) {
+		case filterNone:
+			return nil
+		case FilterMemory: // the last filter, so the node has passed all others
+			if best == nil || d.room(nd) > d.room(best) {
+				best = nd
+			}
+		}
+	}
+	return best
+}
+
+func memoryDetail(d *requirements, nd *node, passed bool) string {
+	const departure = " (Swarm has no such filter)"
+	switch room := d.room(nd); {
+	case passed && room < d.need:
+		return "a service's first replica starts even without room" + departure
+	case d.need == cluster.Unmeasured:
+		return statuscode.MemoryUnmeasured.Text()
+	default:
+		return fmt.Sprintf("needs about %s of memory, room for %s", mebibytes(d.need), mebibytes(room)) + departure
+	}
+}
+
+// withMemory adds the need, and the room of those nodes that only memory excludes, to the explanation of a task.
+func (d *requirements) withMemory(explanation string, nodes []*node) string {
+	if !statuscode.NoMemory.In(explanation) {
+		return explanation
+	}
+	if d.need == cluster.Unmeasured {
+		return statuscode.MemoryUnmeasured.Text()
+	}
+	lacking := slices.DeleteFunc(slices.Clone(nodes), func(nd *node) bool { return d.firstFailed(nd) != FilterMemory })
+	slices.SortStableFunc(lacking, func(x, y *node) int {
+		return cmp.Or(cmp.Compare(d.room(y), d.room(x)), CompareNames(x.name(), y.name()))
+	})
+	rooms := make([]string, len(lacking))
+	for i, nd := range lacking {
+		rooms[i] = mebibytes(d.room(nd)) + " on " + nd.name()
+	}
+	return explanation + statuscode.MemoryNeed.Text(mebibytes(d.need), plural.FirstFew(rooms, maxRoomsShown))
+}
+
+// mebibytes formats an estimate, whose smaller parts mean nothing.
+func mebibytes(bytes int64) string { return bytesize.Text(bytes >> 20 << 20) }
