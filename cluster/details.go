@@ -34,6 +34,7 @@ const (
 	CauseVolumeMissing Cause = "volume-missing" // it waits because its data has gone from the node
 	CausePullFailed    Cause = "pull-failed"    // its node could not pull the image, but another one might
 	CauseExited        Cause = "exited"         // the command of a one-off task has run, and its exit code is not 0
+	CauseNodeMemory    Cause = "node-memory"    // the kernel has killed it because its node ran out of memory
 	CauseInitFinished  Cause = "init-finished"  // it has done its work and stays stopped, see [LabelMaybeInit]
 )
 

@@ -31,7 +31,11 @@ func (n *Node) State() swarm.NodeState {
 // too. So it must never be reworded.
 const EndedWithEngineText = "the container stopped while the Docker Engine was not running"
 
+// EndedWithSlowEngineText is like [EndedWithEngineText], for an engine that runs but does not respond in time.
+const EndedWithSlowEngineText = "the container stopped while the Docker Engine was too slow to answer"
+
 // EndedWithEngine reports whether the task failed because of its node's engine, and not by its own fault.
 func (t *Task) EndedWithEngine() bool {
-	return t.Status.State == swarm.TaskStateFailed && strings.Contains(t.Status.Err, EndedWithEngineText)
+	return t.Status.State == swarm.TaskStateFailed &&
+		(strings.Contains(t.Status.Err, EndedWithEngineText) || strings.Contains(t.Status.Err, EndedWithSlowEngineText))
 }

@@ -29,6 +29,8 @@ const (
 var errUnseen = errors.New(cluster.EndedWithEngineText + "; " +
 	"it was probably cut short, so the task counts as failed")
 
+var errNodeMemory = errors.New(statuscode.NodeOutOfMemory.Text())
+
 // ExitError means that a container exited in a way that fails its task.
 type ExitError struct {
 	Code  int
@@ -138,5 +140,5 @@ func outOfMemory(spec swarm.TaskSpec, exit error) error {
 		limit := units.CustomSize("%.4g %s", float64(r.Limits.MemoryBytes), 1024, names)
 		return fmt.Errorf("%s: %w", statuscode.OverMemoryLimit.Text(limit), exit)
 	}
-	return fmt.Errorf("%s: %w", statuscode.NodeOutOfMemory.Text(), exit)
+	return fmt.Errorf("%w: %w", errNodeMemory, exit)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // killsForMemory is an engine in whose containers the kernel has killed a process.
@@ -39,6 +40,9 @@ func TestKillForMemoryIsNamed(t *testing.T) {
 			err := c.Wait(b.Context())
 			if b.wantErr(err, want); !errors.As(err, new(*docker.ExitError)) {
 				b.Errorf("%T is no ExitError", err)
+			}
+			if cause := docker.CauseOf(err); (cause == cluster.CauseNodeMemory) != (limit == 0) {
+				b.Errorf("with a limit of %d, the cause is %q", limit, cause)
 			}
 		})
 	}

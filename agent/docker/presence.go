@@ -30,6 +30,7 @@ type Presence struct {
 	lost    chan struct{} // capacity 1; wakes Run
 
 	pingedAt atomic.Pointer[time.Time] // nil unless a ping awaits its response
+	timedOut atomic.Bool               // the last ping got no response within hangLimit
 
 	mu      sync.Mutex
 	present context.Context         // guarded by mu; has ended while the engine is gone
@@ -113,13 +114,16 @@ func (p *Presence) Run(ctx context.Context) error {
 func (p *Presence) responds(ctx context.Context, wasGone bool) bool {
 	needsNewConnection := wasGone || p.ping == nil
 	if needsNewConnection && !p.engine.Alive(ctx) {
+		p.timedOut.Store(false)
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, hangLimit)
 	defer cancel()
 	p.pingedAt.Store(new(time.Now()))
 	defer p.pingedAt.Store(nil)
-	return p.ping == nil || p.ping(ctx) == nil
+	responds := p.ping == nil || p.ping(ctx) == nil
+	p.timedOut.Store(!responds && ctx.Err() != nil)
+	return responds
 }
 
 // during runs step, and interrupts it if the engine goes. The error then matches [ErrUnavailable].

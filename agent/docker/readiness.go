@@ -319,6 +319,9 @@ func CauseOf(err error) cluster.Cause {
 	if errors.Is(err, errPullFailedHere) {
 		return cluster.CausePullFailed
 	}
+	if errors.Is(err, errNodeMemory) {
+		return cluster.CauseNodeMemory
+	}
 	return ""
 }
 

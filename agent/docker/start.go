@@ -24,7 +24,7 @@ func (c *Controller) Start(ctx context.Context) error {
 	defer c.watchForServer(ctx)()
 	err := c.rt.Presence.during(ctx, c.startAndAwaitHealth)
 	if errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() && c.exitedUnseen() {
-		return errExitedUnseen
+		return c.rt.Presence.unseenExit()
 	}
 	return err
 }

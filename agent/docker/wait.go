@@ -41,7 +41,7 @@ func (c *Controller) waitForProcess(ctx context.Context) error {
 	err := c.rt.Presence.during(ctx, c.waitForExit)
 	for errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() {
 		if c.exitedUnseen() {
-			return errExitedUnseen
+			return c.rt.Presence.unseenExit()
 		}
 		if !retry.Sleep(ctx, processPoll) {
 			return context.Cause(ctx)

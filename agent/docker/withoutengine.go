@@ -32,6 +32,18 @@ const (
 // errExitedUnseen fails a task whose process has exited while the engine is gone.
 var errExitedUnseen = errors.New(cluster.EndedWithEngineText + "; 'miniswarm doctor' shows whether the engine is back")
 
+// errSlowEngine replaces errExitedUnseen if the engine runs. It knows why the process has exited, but cannot be asked.
+var errSlowEngine = errors.New("node may be out of memory: " + cluster.EndedWithSlowEngineText +
+	"; 'miniswarm doctor' shows what the node lacks")
+
+// unseenExit returns the error of a task whose process has exited while the engine is gone.
+func (p *Presence) unseenExit() error {
+	if p.timedOut.Load() {
+		return errSlowEngine
+	}
+	return errExitedUnseen
+}
+
 // mainProcess is what a controller needs to follow and stop its container while the engine is gone. Only steps use it.
 type mainProcess struct {
 	pid        int       // 0 if not known

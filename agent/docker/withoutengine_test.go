@@ -3,6 +3,7 @@ package docker_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -73,7 +74,9 @@ func (b *bench) waitAfter(c *docker.Controller, limit time.Duration, event func(
 }
 
 func endedWithEngine(err error) bool {
-	return err != nil && strings.Contains(err.Error(), cluster.EndedWithEngineText)
+	task := &cluster.Task{}
+	task.Status = swarm.TaskStatus{State: swarm.TaskStateFailed, Err: fmt.Sprint(err)}
+	return task.EndedWithEngine()
 }
 
 func TestTaskEndsWithItsProcessWhileTheEngineIsGone(t *testing.T) {
@@ -109,6 +112,9 @@ func TestTaskEndsWithItsProcessWhileTheEngineIsGone(t *testing.T) {
 				err := b.waitAfter(c, limit, func() { tc.event(b.e, st.ContainerID) })
 				if endedWithEngine(err) != (tc.within > 0) || !b.rt.Presence.Gone() {
 					b.Errorf("Wait returned %v; the engine is gone: %t", err, b.rt.Presence.Gone())
+				}
+				if tc.within > 0 && strings.Contains(err.Error(), "not running") == (name == "hangs") {
+					b.Errorf("the error confuses a slow engine and a stopped one: %v", err)
 				}
 			})
 		})

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
+	"github.com/miniswarm/miniswarm/internal/metrics/meter"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
@@ -107,6 +108,9 @@ func (m Machine) latency(ctx context.Context) Finding {
 	defer f.Close()
 	var took []time.Duration
 	block := make([]byte, 4096)
+	node, memoryFull := meter.New("", m.StateDir), false
+	defer node.Release()
+	node.Survey([]string{m.StateDir})
 	for range latencyWrites {
 		if ctx.Err() != nil {
 			break
@@ -121,19 +125,23 @@ func (m Machine) latency(ctx context.Context) Finding {
 				"cannot write to %s: %v", m.StateDir, err)
 		}
 		took = append(took, time.Since(began))
+		memoryFull = memoryFull || node.Sample(nil).Node.MemoryFull()
 	}
 	if len(took) == 0 {
 		return Bad(check, "Run 'miniswarm doctor' again.",
 			"the check timed out before it could measure the disk's speed")
 	}
 	slices.Sort(took)
-	return latencyFinding(check, took[len(took)/2].Round(10*time.Microsecond))
+	return latencyFinding(check, took[len(took)/2].Round(10*time.Microsecond), memoryFull)
 }
 
-func latencyFinding(check string, median time.Duration) Finding {
-	const advice = "Find out what keeps the disk busy: every cluster change waits for it. Or, on that node: 1. " +
+func latencyFinding(check string, median time.Duration, memoryFull bool) Finding {
+	advice := "Find out what keeps the disk busy: every cluster change waits for it. Or, on that node: 1. " +
 		"Run 'miniswarm stop'. 2. Move the state directory to a faster disk. 3. " +
 		"Set MINISWARM_STATE_DIR in /etc/default/miniswarm. 4. Run 'miniswarm start'."
+	if memoryFull {
+		advice = "The node's memory is full, so it keeps reading its programs from the disk. Scale down, or add memory."
+	}
 	const says = "writing 4 KiB to disk (with fsync) takes %s"
 	switch {
 	case median >= failureLatency:

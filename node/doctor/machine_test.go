@@ -147,6 +147,12 @@ func TestStateDirectory(t *testing.T) {
 	if fs := m.disk(t.Context()); !slices.ContainsFunc(fs, isLatency) {
 		t.Errorf("%+v", fs)
 	}
+	for _, memoryFull := range []bool{false, true} {
+		f := latencyFinding("disk latency", warningLatency, memoryFull)
+		if strings.Contains(f.Cure, "memory") != memoryFull || strings.Contains(f.Cure, "faster disk") == memoryFull {
+			t.Errorf("memory full %t: %+v", memoryFull, f)
+		}
+	}
 	left, err := filepath.Glob(filepath.Join(m.StateDir, ".doctor*"))
 	if err != nil || len(left) > 0 {
 		t.Errorf("left: %v, %v", left, err)

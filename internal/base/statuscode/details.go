@@ -35,6 +35,8 @@ func CauseOf(t *cluster.Task) cluster.Cause {
 		return cluster.CauseReadyTimeout
 	case PullFailed.In(st.Err):
 		return cluster.CausePullFailed
+	case NodeOutOfMemory.In(st.Err):
+		return cluster.CauseNodeMemory
 	}
 	return ""
 }

@@ -104,6 +104,7 @@ func TestExportedTextsAreNotReworded(t *testing.T) {
 	for _, c := range [][2]string{
 		{cluster.EngineGoneMessage, "the Docker Engine does not answer"},
 		{cluster.EndedWithEngineText, "the container stopped while the Docker Engine was not running"},
+		{cluster.EndedWithSlowEngineText, "the container stopped while the Docker Engine was too slow to answer"},
 		{protocol.UnhealthyText, "dockerexec: unhealthy container"},
 	} {
 		if c[0] != c[1] {

@@ -46,6 +46,8 @@ type Input struct {
 	Volume string
 	// Killed counts the tasks that were recently OOM-killed.
 	Killed int
+	// LackMemory names the nodes of the replicas that lack memory, and those that have recently killed one for it.
+	LackMemory []string
 }
 
 // Replica has the samples of a task, the oldest first.
@@ -72,6 +74,9 @@ func (in *Input) window() (span time.Duration, enough int) {
 // Of returns the diagnosis. A service at the threshold between two diagnoses keeps the one that it had.
 func Of(in Input) usage.Verdict {
 	present, diagnosed := in.at(in.Now)
+	if len(in.LackMemory) > 0 && present.Code != Memory { // it also keeps CPUs busy, and lets requests wait
+		return nodesLackMemory(in.LackMemory)
+	}
 	// Lack of memory is urgent. With longer periods, single samples are means already.
 	if !diagnosed || present.Code == Memory || in.Period > time.Second {
 		return present

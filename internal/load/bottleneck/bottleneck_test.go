@@ -253,6 +253,20 @@ func TestBottlenecks(t *testing.T) {
 			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{memory: 50, kills: float64(s / 3)} }},
 			Memory, "killed", false},
 		"a kill long ago": {stage{nodes: 1, replicas: 1, use: each(use{memory: 50, kills: 3})}, Idle, "almost no traffic", false},
+		"a node kills tasks, which fills its CPUs": {
+			stage{nodes: 2, replicas: 2, use: each(use{cpu: 2}), edit: func(state *cluster.State, _ *cluster.Service) {
+				t := &cluster.Task{AppliedAt: start}
+				t.ID, t.ServiceID, t.NodeID, t.Status.State = "dead", "other", "node1", swarm.TaskStateFailed
+				t.Status.Err = statuscode.NodeOutOfMemory.Text()
+				state.Restore(t)
+			}}, Memory, "out of memory, or nearly so, on node1", true},
+		"a node has killed the only replica": {
+			stage{nodes: 1, edit: func(state *cluster.State, _ *cluster.Service) {
+				t := &cluster.Task{AppliedAt: start}
+				t.ID, t.ServiceID, t.NodeID, t.Status.State = "dead", "web", "node0", swarm.TaskStateFailed
+				t.Status.Err = statuscode.NodeOutOfMemory.Text()
+				state.Restore(t)
+			}}, Memory, "on node0", true},
 		"tasks die before they are sampled": {
 			stage{nodes: 1, edit: func(state *cluster.State, _ *cluster.Service) {
 				t := &cluster.Task{AppliedAt: start}

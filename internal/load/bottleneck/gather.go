@@ -29,7 +29,7 @@ func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now 
 	if volumeplace.Stays(svc) {
 		in.Volume = volumeplace.First(svc.Spec.TaskTemplate.ContainerSpec)
 	}
-	anyFull := false
+	anyFull, used := false, map[*cluster.Node]bool{}
 	for t := range snap.TasksOfService(svc.ID) {
 		reported := wallclock.Past(tasktime.Reported(t), now)
 		if t.Status.State == swarm.TaskStateFailed && now.Sub(reported) < recentOOMKill &&
@@ -37,6 +37,9 @@ func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now 
 			in.Killed++
 		}
 		n := snap.Node(t.NodeID)
+		if n != nil && (usage.Sampled(t) || usage.KilledByNode(t, now)) {
+			used[n] = true
+		}
 		if !t.Running() || n == nil {
 			continue
 		}
@@ -47,6 +50,12 @@ func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now 
 			anyFull = anyFull || slices.ContainsFunc(samples, fullAt)
 		}
 	}
+	for n := range used {
+		if h.LacksMemory(snap, n.ID, now) {
+			in.LackMemory = append(in.LackMemory, n.Description.Hostname)
+		}
+	}
+	slices.SortFunc(in.LackMemory, scheduler.CompareNames)
 	if anyFull && svc.Spec.Mode.Replicated != nil {
 		in.FreeNodes = nodesWithFreeCPU(h, snap, svc, now.Add(-span))
 	}

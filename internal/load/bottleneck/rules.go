@@ -66,6 +66,13 @@ func killed(tasks int) usage.Verdict {
 	}
 }
 
+func nodesLackMemory(names []string) usage.Verdict {
+	return usage.Verdict{
+		Code: Memory, Futile: true, Text: "out of memory, or nearly so, on " + plural.FirstFew(names, 3),
+		Advice: "more replicas there will not help: scale down, or add machines or memory",
+	}
+}
+
 func (f *metrics) memory() (usage.Verdict, bool) {
 	kills := func(r replica) bool {
 		return r.latest().Kills.Or(0) > r.samples[0].Use.Kills.Or(0)

@@ -5,10 +5,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 // This file finds resource shortages in the leader's recent metrics: saturated CPUs, full memory and full disks.
@@ -53,7 +57,7 @@ func (h *History) Problems(snap *cluster.Snapshot, now time.Time) (found []Probl
 	for n := range snap.Nodes() {
 		last, _, _ := h.present(h.nodes[n.ID], now)
 		use, name := sampleOf[Node](last), n.Description.Hostname
-		if use.Memory.Per(use.MemoryTotal).Or(0) >= fullMemoryShare {
+		if h.LacksMemory(snap, n.ID, now) {
 			memory = append(memory, name)
 		}
 		if free, known := use.DiskFree.Get(); known && DiskNearlyFull(free, use.DiskTotal.Or(0)) {
@@ -63,8 +67,8 @@ func (h *History) Problems(snap *cluster.Snapshot, now time.Time) (found []Probl
 		}
 	}
 	if len(memory) > 0 {
-		found = append(found, Problem{ProblemNodeMemory, list(memory) + ": memory is nearly full",
-			"Add nodes, or give the services memory limits and reservations."})
+		found = append(found, Problem{ProblemNodeMemory, list(memory) + ": out of memory, or nearly so",
+			"Scale down, add nodes, or give the services memory limits and reservations."})
 	}
 	if len(disks) > 0 {
 		found = append(found, Problem{ProblemDisk, list(disks) + ": the disk is nearly full",
@@ -87,13 +91,40 @@ func (h *History) Problems(snap *cluster.Snapshot, now time.Time) (found []Probl
 	return found
 }
 
+// MemoryFull reports whether nearly all of the node's memory is in use.
+func (n Node) MemoryFull() bool { return n.Memory.Per(n.MemoryTotal).Or(0) >= fullMemoryShare }
+
+// LacksMemory reports whether a node has lately killed a task for lack of memory, or has often been full, as while it
+// thrashes. One sample says little, because each kill frees memory for a moment.
+func (h *History) LacksMemory(snap *cluster.Snapshot, nodeID string, now time.Time) bool {
+	for t := range snap.TasksOfNode(nodeID) {
+		if KilledByNode(t, now) {
+			return true
+		}
+	}
+	points, full := h.Node(nodeID, now.Add(-2*h.MaxAge())), 0
+	for _, p := range points {
+		if p.Use.MemoryFull() {
+			full++
+		}
+	}
+	return 4*full > len(points)
+}
+
+// KilledByNode reports whether a task has failed in the last minute because its node ran out of memory.
+func KilledByNode(t *cluster.Task, now time.Time) bool {
+	return t.Status.State == swarm.TaskStateFailed && wallclock.Age(tasktime.Reported(t), now) < time.Minute &&
+		statuscode.CauseOf(t) == cluster.CauseNodeMemory
+}
+
 // FullNodes names the nodes whose CPUs have been full for a time, if there are any. A node counts only if that matters
-// to the cluster: its replicas use half of the CPUs, or one of them has to wait.
+// to the cluster: its replicas use half of the CPUs, or one of them has to wait. One that lacks memory does not count,
+// because it spends its CPU time on reclaiming pages and on restarts.
 func (h *History) FullNodes(snap *cluster.Snapshot, now time.Time, lasting time.Duration) (p Problem, found bool) {
 	lasting = max(lasting, 2*h.period)
 	var names []string
 	for n := range snap.Nodes() {
-		if last, _, _ := h.present(h.nodes[n.ID], now); last == (row{}) {
+		if last, _, _ := h.present(h.nodes[n.ID], now); last == (row{}) || h.LacksMemory(snap, n.ID, now) {
 			continue
 		}
 		points := h.Node(n.ID, now.Add(-lasting))

@@ -195,7 +195,13 @@ func TestProblems(t *testing.T) {
 			Node{}, Replica{Memory: Known(62 << 20), MemoryLimit: Known(64 << 20)},
 			"web.1 (62MiB of 64MiB): at the memory limit",
 		},
-		"no memory left": {Node{Memory: Known(97), MemoryTotal: Known(100)}, Replica{}, "vm0: memory is nearly full"},
+		"no memory left": {
+			Node{Memory: Known(97), MemoryTotal: Known(100)}, Replica{}, "vm0: out of memory, or nearly so",
+		},
+		"it thrashes": {
+			Node{CPUs: Known(2), Busy: Known(2), ReplicaCPU: Known(2), Memory: Known(97), MemoryTotal: Known(100)},
+			Replica{}, "vm0: out of memory, or nearly so",
+		},
 		"a full disk": {
 			Node{DiskFree: Known(1 << 30), DiskTotal: Known(1 << 36)}, Replica{},
 			"vm0 (1GiB free for the engine): the disk is nearly full",
@@ -216,4 +222,26 @@ func TestProblems(t *testing.T) {
 			t.Errorf("%s: old samples still count", name)
 		}
 	}
+}
+
+func TestLackOfMemoryOutlastsAKill(t *testing.T) {
+	w := newWorld(t, 1)
+	expect := func(d time.Duration, percent float64, want bool) {
+		t.Helper()
+		w.pass(d, 1, Node{Memory: Known(percent), MemoryTotal: Known(100)}, Replica{})
+		if got := w.LacksMemory(w.snap(), "n0", w.now); got != want {
+			t.Errorf("after %s at %.0f%%: %t", d, percent, got)
+		}
+	}
+	expect(time.Minute, 50, false)
+	expect(time.Second, 99, false) // a peak
+	expect(10*time.Second, 99, true)
+	expect(5*time.Second, 80, true)
+	expect(20*time.Second, 80, false)
+
+	killed := &cluster.Task{AppliedAt: w.now, Details: &cluster.StatusDetails{Cause: cluster.CauseNodeMemory}}
+	killed.ID, killed.ServiceID, killed.NodeID, killed.Status.State = "killed", "s", "n0", swarm.TaskStateFailed
+	w.apply(cluster.CreateOf(killed))
+	expect(50*time.Second, 80, true)
+	expect(20*time.Second, 80, false)
 }
