@@ -91,7 +91,8 @@ func TestOverloadedReplicasStayAndDeadlockedOnesGo(t *testing.T) {
 		}
 	}
 	awaitHealth("outlasts its retries", func(h *container.Health) bool { return h.FailingStreak >= 9 })
-	if have, err := c.engine("vm1").ContainerInspect(t.Context(), before["stuck"][0].id); err == nil && have.State.Running {
+	have, err := c.engine("vm1").ContainerInspect(t.Context(), before["stuck"][0].id)
+	if err == nil && have.State.Running {
 		t.Errorf("the deadlocked replica runs after %d failed checks", have.State.Health.FailingStreak)
 	}
 	stop()
