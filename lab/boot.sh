@@ -46,6 +46,8 @@ if [ -e "$dir/miniswarm.img" ]; then
 		options=$options,noinit_itable # that would keep the disk busy
 	fi
 	mount -t ext4 -o "$options" "$dir/miniswarm.img" "$dir/disk"
+	# Linux's usual 128 KiB. A loop device reads megabytes ahead, which makes a host that is short of memory thrash.
+	blockdev --setra 256 "$(findmnt -n -o SOURCE "$dir/disk")"
 	for sub in miniswarm docker bin; do
 		if [ -d "$dir/disk/$sub" ]; then mount --bind "$dir/disk/$sub" "$dir/$sub"; fi
 	done
