@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"os"
 	"runtime"
 	"strconv"
 	"time"
@@ -18,6 +19,8 @@ func leak(mib string) error {
 	if err != nil {
 		return err
 	}
+	late, _ := time.ParseDuration(os.Getenv("LATE"))
+	time.Sleep(late)
 	var kept [][]byte
 	for range n {
 		kept = append(kept, bytes.Repeat([]byte{1}, 1<<20))

@@ -31,8 +31,8 @@
 // second address for HTTP. ONLY4 is one without IPv6. After a request for /sick/, its health check fails. One
 // for /slow/ takes a second, or as long as its query says. With BROKEN, it is healthy but answers / with the status
 // 500; see brokenStatus for other ways. HANGS is a path to which it never responds. LATE is how long it waits
-// before it listens. The response to /large/ has 200 KB. BIND is the only host to listen on; it may name variables,
-// or be a subnet that has one of its addresses. SAVE is a file that it writes when it stops.
+// before it listens or leaks. The response to /large/ has 200 KB. BIND is the only host to listen on; it may name
+// variables, or be a subnet that has one of its addresses. SAVE is a file that it writes when it stops.
 package main
 
 import (
