@@ -18,6 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/testkit/labnet"
+	"github.com/miniswarm/miniswarm/lab"
 )
 
 // gateScript is the gate's sample. The gate has no other test of most of these events.
@@ -172,7 +173,11 @@ func newChaos(t *testing.T, binary string, script chaosScript) *chaos {
 		binary = releasedBinary(t, latestRelease)
 	}
 	c.site = startSiteMonitor(t, c.monitor.dir, c.logf)
-	c.testCluster = startChaosHosts(t, binary)
+	var speed lab.DiskSpeed
+	if script.events().has("slow-disk") {
+		speed = lab.CloudDisk()
+	}
+	c.testCluster = startChaosHosts(t, binary, speed)
 	if script.events().has("lossy-network") {
 		labnet.Of(t, c.Lab).Shape(labnet.Link{RoundTrip: 30 * time.Millisecond, Loss: 0.01})
 	}

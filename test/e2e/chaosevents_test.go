@@ -67,6 +67,13 @@ func init() {
 		"restart-engine": {play: (*chaos).restartEngine, weight: 2, fault: true, lasts: true, params: host},
 		"kill-engine":    {play: (*chaos).killEngine, weight: 1, fault: true, lasts: true, params: host},
 
+		"overload": {play: (*chaos).overload, weight: 4, fault: true, lasts: true, params: params{{"site", "prime"}}},
+		"slow-disk": {play: (*chaos).slowDisk, weight: 4, command: true, lasts: true,
+			params: params{hostOrAll[0], {"100ms", "500ms", "2.5s"}}},
+		// A backup would bring its service back. The last release starts replicas that do not fit.
+		"overscale": {play: (*chaos).overscale, weight: 4, command: true, lasts: true,
+			notBeside: []string{"overscale", "backup", "upgrade"}},
+
 		"docker-restart": {play: (*chaos).dockerRestart, weight: 2, fault: true, params: service},
 		"docker-stop":    {play: (*chaos).dockerStop, weight: 2, fault: true, lasts: true, params: service},
 		"docker-rm":      {play: (*chaos).dockerRemove, weight: 2, fault: true, params: service},

@@ -9,13 +9,17 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
+// hosts returns those that an event's first argument names.
+func (e chaosEvent) hosts() []string {
+	if e.args[0] == "all" {
+		return chaosHosts
+	}
+	return e.args[:1]
+}
+
 // outage takes the event's hosts down for its duration. Outages of one host follow each other.
 func (c *chaos) outage(ctx context.Context, e chaosEvent, down ...hostAction) error {
-	hosts := e.args[:1]
-	if hosts[0] == "all" {
-		hosts = chaosHosts
-	}
-	return onEach(ctx, hosts, func(ctx context.Context, host string) error {
+	return onEach(ctx, e.hosts(), func(ctx context.Context, host string) error {
 		c.hostLocks[host].Lock()
 		defer c.hostLocks[host].Unlock()
 		if err := inTurn(down...)(ctx, host); err != nil {
@@ -54,7 +58,10 @@ func (c *chaos) killEngine(ctx context.Context, e chaosEvent) error {
 
 // interrupt suspends the event's host for its duration. It follows the host's outages, as those follow each other.
 func (c *chaos) interrupt(ctx context.Context, e chaosEvent, begin, end hostAction) error {
-	host := e.args[0]
+	return c.interruptHost(ctx, e, e.args[0], begin, end)
+}
+
+func (c *chaos) interruptHost(ctx context.Context, e chaosEvent, host string, begin, end hostAction) error {
 	c.hostLocks[host].Lock()
 	defer c.hostLocks[host].Unlock()
 	if err := begin(ctx, host); err != nil {

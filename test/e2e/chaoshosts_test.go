@@ -16,7 +16,7 @@ import (
 var chaosHosts = []string{"vm1", "vm2", "vm3"}
 
 // chaosLauncher stands in for the miniswarm command. Of a lab host's files, only /etc is its own and outlasts a boot.
-// Through links there, each host gets its own version of miniswarm, and a /srv on its own disk.
+// There, each host has its own copy of miniswarm, and a link that gives it a /srv on its own disk.
 const chaosLauncher = `#!/bin/sh -e
 [ -e /etc/chaos-binary ] || exec %q "$@"
 if [ "$1" = daemon ] && ! [ /srv -ef /etc/chaos-disk/srv ]; then
@@ -26,15 +26,17 @@ fi
 exec /etc/chaos-binary "$@"
 `
 
-// startChaosHosts returns three hosts that run a binary, and whose disks lose what was not synced.
-func startChaosHosts(t *testing.T, binary string) *testCluster {
+// startChaosHosts returns three hosts of 1 GiB that run a binary, and whose disks lose what was not synced.
+func startChaosHosts(t *testing.T, binary string, speed lab.DiskSpeed) *testCluster {
 	// Another program writes the script. If this one did, a child that it forks meanwhile would keep the file busy.
 	launcher := filepath.Join(t.TempDir(), "miniswarm")
 	source := writeFile(t, "launcher", fmt.Sprintf(chaosLauncher, binary))
 	if out, err := exec.CommandContext(t.Context(), "install", source, launcher).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	c := soleCluster(t, "chaos", lab.Options{DiskMiB: 4 << 10, EngineOnDisk: true, MiniswarmBinary: launcher})
+	c := soleCluster(t, "chaos", lab.Options{
+		Memory: 1 << 30, DiskMiB: 4 << 10, EngineOnDisk: true, DiskSpeed: speed, MiniswarmBinary: launcher,
+	})
 	c.managers, c.workers = chaosHosts, nil
 	c.onAll(t, func(ctx context.Context, host string) error {
 		if _, err := c.Output(ctx, host, "ln", "-s", filepath.Join(c.Dir(), host, "disk"), "/etc/chaos-disk"); err != nil {
@@ -69,7 +71,8 @@ func (c *chaos) joinOthers() {
 
 // installBinary restarts the daemon of a host that has the chaosLauncher with another binary.
 func (c *testCluster) installBinary(ctx context.Context, host, binary string) error {
-	if _, err := c.Output(ctx, host, "ln", "-sf", binary, "/etc/chaos-binary"); err != nil {
+	const script = `install "$0" /etc/chaos-binary.new && mv /etc/chaos-binary.new /etc/chaos-binary`
+	if _, err := c.Output(ctx, host, "sh", "-c", script, binary); err != nil {
 		return err
 	}
 	return inTurn(c.StopDaemon, c.StartDaemon)(ctx, host)

@@ -212,6 +212,8 @@ func randomEvent(r *rand.Rand, managers []string, name string) chaosEvent {
 		e.lasts = time.Duration(10+r.IntN(191)) * time.Second / 10
 	case name == "gap": // 0.8 to 2 s, which leaves a node time to reconnect before it is Down
 		e.lasts = time.Duration(8+r.IntN(13)) * time.Second / 10
+	case name == "overload": // long enough for health checks to fail
+		e.lasts = time.Duration(5+r.IntN(26)) * time.Second
 	case e.kind().lasts:
 		e.lasts = randomDuration(r, 20*time.Second)
 	}
