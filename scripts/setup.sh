@@ -180,9 +180,9 @@ if [[ " ${need[*]} " == *" dockerd:"* ]] && ! command -v docker >/dev/null; then
 
 scripts=$(dirname "$0")
 if [[ $what == engines || $what == bench || $what == test-* ]]; then "$scripts/engines.sh"; fi
-if [[ $what == test-* ]]; then "$scripts/stand-ins.sh"; fi
+if [[ $what == bench || $what == test-* ]]; then "$scripts/stand-ins.sh"; fi
 if [ "$what" = vms ]; then "$scripts/vm-image.sh"; fi
-if [ "$what" = test-gate ]; then "$scripts/old-releases.sh" gate; fi
+if [[ $what == bench || $what == test-gate ]]; then "$scripts/old-releases.sh" gate; fi
 if [ "$what" = test-all ]; then
 	"$scripts/old-releases.sh"
 	"$scripts/systemd-base.sh"

@@ -140,7 +140,7 @@ bench)
 	set -x
 	go build -o bin/ ./test/benchmarks ./test/benchmarks/fleet
 	export MINISWARM_LAB_ENGINE=$engine
-	for name in million scale writes restart churn cluster freeze deploy replace takeover anonymous; do
+	for name in million scale writes restart churn cluster freeze overload deploy replace takeover anonymous; do
 		bin/benchmarks $name
 	done
 	for name in idle volumes backup; do bin/benchmarks $name; done

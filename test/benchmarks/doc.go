@@ -8,6 +8,7 @@
 //	go run ./test/benchmarks writes               committed updates a second, beside etcd
 //	go run ./test/benchmarks cluster              real hosts: scaling, failures, lost requests, beside Docker Swarm (root)
 //	go run ./test/benchmarks freeze               downtime when a worker freezes or fails, beside Docker Swarm (root)
+//	go run ./test/benchmarks overload             small hosts at three times their capacity, beside Docker Swarm (root)
 //	go run ./test/benchmarks deploy               stacks and images, beside Docker Swarm and a registry (root)
 //	go run ./test/benchmarks replace              a client's wait for an only replica, beside Docker Compose (root)
 //	go run ./test/benchmarks takeover             the downtime of a takeover, beside Docker Compose (root)

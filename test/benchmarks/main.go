@@ -30,6 +30,7 @@ var measurements = []measurement{
 	{"writes", writesFlags},
 	{"cluster", clusterFlags},
 	{"freeze", freezeFlags},
+	{"overload", overloadFlags},
 	{"deploy", deployFlags},
 	{"replace", replaceFlags},
 	{"takeover", takeoverFlags},

@@ -42,7 +42,11 @@ type system struct {
 }
 
 // built is what runs on the hosts: miniswarm's binary, and a directory with the prime service's image to build.
-type built struct{ dir, miniswarm, image string }
+type built struct {
+	dir, miniswarm, image string
+	// machine has the memory, CPUs and disk of each host. The zero value is no limit.
+	machine lab.Options
+}
 
 func build(ctx context.Context) (b built, err error) {
 	if b.dir, err = os.MkdirTemp("", "miniswarm-bench-"); err != nil {
@@ -106,6 +110,8 @@ func newSwarm(ctx context.Context, b built, hosts, managers int) (*system, error
 
 func (s *system) up(ctx context.Context, b built, opts lab.Options) (err error) {
 	opts.Ephemeral, opts.Engine = true, cmp.Or(os.Getenv(lab.EngineVariable), defaultEngine)
+	opts.Memory, opts.HostCPUs = b.machine.Memory, b.machine.HostCPUs
+	opts.DiskMiB, opts.EngineOnDisk, opts.DiskSpeed = b.machine.DiskMiB, b.machine.EngineOnDisk, b.machine.DiskSpeed
 	var said strings.Builder
 	if s.Lab, err = lab.Up(ctx, opts, &said); err != nil {
 		return fmt.Errorf("%w\n%s", err, said.String())
