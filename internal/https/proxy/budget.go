@@ -18,8 +18,8 @@ import (
 // and requests wait. Each of these is charged an estimate at once. What the estimates miss, such as long headers, the
 // buffers of HTTP/2 and the table, is measured after each garbage collection.
 
-// What a connection and a request use at least.
-const connCost, requestCost = 20 << 10, 20 << 10
+// What a connection and a request use at least, and what the proxy and TLS buffer of a long body.
+const connCost, requestCost, uploadBuffers = 20 << 10, 20 << 10, 128 << 10
 
 // Percentages of the limit. The garbage collector needs the rest.
 const (
@@ -181,14 +181,18 @@ func (b *budget) await(ctx context.Context, cost, mark int64, count *atomic.Int3
 
 // admit charges a request, which may wait for up to timeout. If it returns true, the caller must call finish.
 func (b *budget) admit(r *http.Request, from *clientConn, timeout time.Duration) (cost int64, ok bool) {
-	cost = requestCost + bufferedBody(r)
-	alone := from.requests.Add(1) == 1
+	alone, buffers := from.requests.Add(1) == 1, int64(uploadBuffers)
+	if r.ProtoMajor == 2 && r.ContentLength != 0 && from.uploads.Add(1) == 1 { // all streams share the window
+		buffers += http2Window
+	}
+	body := bufferedBody(r, buffers)
+	cost = requestCost + body
 	if b.take(cost, requestMark, b.requests.Load() < reserved) {
 		b.requests.Add(1)
 		return cost, true
 	}
 	// Waiting does not hold back a client of HTTP/2. It can send hundreds of requests, and fill the window with bodies.
-	if r.ProtoMajor == 1 || alone && bufferedBody(r) <= requestCost {
+	if r.ProtoMajor == 1 || alone && body <= requestCost {
 		ctx, cancel := context.WithTimeout(r.Context(), timeout)
 		defer cancel()
 		select {
@@ -199,24 +203,27 @@ func (b *budget) admit(r *http.Request, from *clientConn, timeout time.Duration)
 		}
 	}
 	if !ok {
-		from.requests.Add(-1)
+		from.endRequest(r)
 	}
 	return cost, ok
 }
 
-func (b *budget) finish(from *clientConn, cost int64) {
-	from.requests.Add(-1)
+func (b *budget) finish(r *http.Request, from *clientConn, cost int64) {
+	from.endRequest(r)
 	b.requests.Add(-1)
 	b.release(cost)
 }
 
+func (c *clientConn) endRequest(r *http.Request) {
+	c.requests.Add(-1)
+	if r.ProtoMajor == 2 && r.ContentLength != 0 {
+		c.uploads.Add(-1)
+	}
+}
+
 // bufferedBody returns how much of a body the proxy may come to hold, which can be long after the request's start.
 // Streams of gRPC are only measured: most are nearly silent, and there may be very many.
-func bufferedBody(r *http.Request) int64 {
-	buffers := int64(128 << 10)
-	if r.ProtoMajor == 2 {
-		buffers += http2Window
-	}
+func bufferedBody(r *http.Request, buffers int64) int64 {
 	if r.ContentLength < 0 && !upstream.IsGRPC(r) {
 		return buffers
 	}

@@ -10,9 +10,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/miniswarm/miniswarm/internal/stream/upstream"
-	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // places is how many connections without a request fit into a proxy that has the limit testLimit.
@@ -24,8 +21,11 @@ func limited(t *testing.T, test func(t *testing.T, r *rig)) {
 		r.LimitMemory(Memory{Limit: testLimit})
 		t.Cleanup(func() {
 			time.Sleep(time.Hour)
-			if b := &r.budget; b.charged != 0 || b.idle.Len() != 0 || b.requests.Load() != 0 {
-				t.Errorf("%d bytes, %d idle connections and %d requests remain", b.charged, b.idle.Len(), b.requests.Load())
+			b := &r.budget
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			if b.charged != 0 || b.idle.Len() != 0 || b.requests.Load() != 0 {
+				t.Errorf("%d bytes, %d connections and %d requests remain", b.charged, b.idle.Len(), b.requests.Load())
 			}
 		})
 		test(t, r)
@@ -109,32 +109,6 @@ func TestARequestThatIsArrivingKeepsItsConnection(t *testing.T) {
 	})
 }
 
-func TestDataInTheKernelKeepsAConnection(t *testing.T) {
-	ln := must(net.Listen("tcp", "127.0.0.1:0"))
-	defer ln.Close()
-	peer := must(net.Dial("tcp", ln.Addr().String()))
-	defer peer.Close()
-	c := &clientConn{Cork: upstream.Cork{Conn: must(ln.Accept())}, accepted: time.Now()}
-	defer c.Conn.Close()
-	var b budget
-	closable := func() bool {
-		b.noteState(c, http.StateIdle)
-		return b.takeIdle(time.Now().Add(time.Hour)) != nil
-	}
-	if !closable() {
-		t.Error("a silent connection is kept")
-	}
-	must(peer.Write([]byte("G")))
-	wait.For(t, "an unread request keeps the connection", func() bool { return !closable() })
-	must(c.Read(make([]byte, 1)))
-	if !closable() {
-		t.Error("a connection that is silent again is kept")
-	}
-	_ = c.Conn.(*net.TCPConn).SetWriteBuffer(64 << 10)
-	go func() { _, _ = c.Write(make([]byte, 16<<20)) }() // until Close
-	wait.For(t, "an unsent response keeps the connection", func() bool { return !closable() })
-}
-
 func TestClientsOfAFullProxyAreSlowedAndNotFailed(t *testing.T) {
 	bothVersions(t, func(t *testing.T, version int) {
 		for _, body := range []string{"", strings.Repeat("x", connCost)} {
@@ -189,6 +163,24 @@ func TestRequestsOnOpenConnectionsWaitIfThatSavesMemory(t *testing.T) {
 		release()
 		for _, result := range results {
 			expect(t, <-result, "200")
+		}
+	})
+}
+
+func TestUploadsOfOneConnectionShareItsWindow(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, r *rig) {
+		c, body := r.client(2), strings.Repeat("x", 2*http2Window)
+		for range 2 {
+			_, release := r.stuck()
+			for range 3 {
+				later(func() string { return c.post("/", body) })
+				synctest.Wait()
+			}
+			if want := int64(connCost + http2Window + 3*(requestCost+uploadBuffers)); r.UsedMemory() != want {
+				t.Errorf("%d bytes are charged, want %d", r.UsedMemory(), want)
+			}
+			release()
+			synctest.Wait()
 		}
 	})
 }

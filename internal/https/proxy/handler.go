@@ -75,7 +75,7 @@ func (p *Proxy) handle(w http.ResponseWriter, r *http.Request, from *clientConn)
 		upstream.Refuse(d.w, r, http.StatusServiceUnavailable, "too many requests are open; try again later")
 		return
 	}
-	defer p.budget.finish(from, cost)
+	defer p.budget.finish(r, from, cost)
 	options := upstream.Options{Origin: origin, IdleTimeout: p.limits.clientTimeout, Hold: p.limits.hold, Cork: &from.Cork}
 	if len(route.members) > 1 { // an only replica would just get the request twice
 		options.LivenessDelay = p.limits.liveness(rs.downAfter)

@@ -54,6 +54,7 @@ type clientConn struct {
 	closed  sync.Once
 
 	requests  atomic.Int32 // that are charged or wait for memory
+	uploads   atomic.Int32 // those of them that have a body and use HTTP/2
 	accepted  time.Time
 	lastRead  atomic.Int64  // the time from accepted until data last arrived
 	idle      *list.Element // in budget.idle, whose lock guards it and idleSince
