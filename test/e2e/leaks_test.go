@@ -56,7 +56,8 @@ func (c *testCluster) count(t *testing.T, host, script string) int {
 func (c *testCluster) daemonPID(t *testing.T, host string) string {
 	t.Helper()
 	// Take the oldest: a child of the daemon has the same command line until it has started its own program.
-	out, err := c.Output(t.Context(), host, "pgrep", "-o", "-f", "^"+c.binary+" daemon ")
+	// A small host runs its own copy of the binary.
+	out, err := c.Output(t.Context(), host, "pgrep", "-o", "-f", "^[^ ]*/"+filepath.Base(c.binary)+" daemon ")
 	if err != nil || len(strings.Fields(out)) != 1 {
 		t.Fatalf("daemon of %s: %q %v", host, out, err)
 	}
