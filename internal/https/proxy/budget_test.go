@@ -98,6 +98,7 @@ func TestARequestThatIsArrivingKeepsItsConnection(t *testing.T) {
 		r.route(r.saying("a"))
 		oldest := r.connectTLS(clientTLS(shop))
 		expect(t, summary(ask(oldest, head("GET /"))), "200 a")
+		synctest.Wait()
 		for range places - 1 {
 			r.connect()
 		}
