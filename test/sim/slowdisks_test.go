@@ -51,6 +51,10 @@ func (s *stackRun) deployOnSlowDisks(ctx context.Context, syncDelay time.Duratio
 		w.violation("the deployment has failed: %v", err)
 	}
 	now := w.leader()
+	if now == nil {
+		w.violation("there is no leader")
+		return
+	}
 	if lost := now.manager.Counters().Lost.Load(); lost > dead {
 		w.violation("%d nodes were marked as Down, want at most %d", lost, dead)
 	}
