@@ -161,11 +161,12 @@ func (r *overloadRun) deploy(ctx context.Context, s *system) error {
 		return err
 	}
 	// Without a health check, a replica counts as running before it listens.
+	script := fmt.Sprintf(`for pid in $(pgrep -x python3); do
+		grep -m1 ':%04X 00000000:0000 0A' /proc/$pid/net/tcp; done; true`, modelPort)
 	return waitUntil(ctx, "all replicas listen", func(ctx context.Context) (bool, error) {
 		listening := 0
 		for _, h := range s.hosts {
-			out, err := s.Output(ctx, h.Name, "sh", "-c", fmt.Sprintf(
-				`for pid in $(pgrep -x python3); do grep -m1 ':%04X 00000000:0000 0A' /proc/$pid/net/tcp; done; true`, modelPort))
+			out, err := s.Output(ctx, h.Name, "sh", "-c", script)
 			if err != nil {
 				return false, err
 			}
@@ -263,7 +264,8 @@ func reportOverloads(out *table, runs []*overloadRun) {
 		capacity = max(capacity, r.capacity)
 	}
 	out.add("the replicas can give", fmt.Sprintf("%.1f/s", capacity))
-	out.add("share of that", "overload", fmt.Sprint("scaled to ", tooMany), scalingDown, "in all", "failed", "full service")
+	out.add("share of that", "overload", fmt.Sprint("scaled to ", tooMany), scalingDown, "in all",
+		"failed", "full service")
 	for _, r := range runs {
 		var figures []string
 		for _, p := range append(slices.Clone(r.result.Phases), r.result.Total) {

@@ -110,7 +110,7 @@ func (c *chaos) overscale(ctx context.Context, e chaosEvent) error {
 		},
 	}
 	err := wait.Within(ctx, appLimit, func() error {
-		if _, err := manager.ServiceCreate(ctx, spec, swarm.ServiceCreateOptions{}); !errdefs.IsConflict(err) && err != nil {
+		if _, err := manager.ServiceCreate(ctx, spec, swarm.ServiceCreateOptions{}); !errdefs.IsConflict(err) {
 			return err
 		}
 		return nil

@@ -62,7 +62,8 @@ func (c *smallCluster) watch(t *testing.T) {
 		}
 		t.Logf("the slowest 'service ls' took %.1f s", slowest.Seconds())
 	})
-	changes, failed := c.swarm("vm1").Events(ctx, events.ListOptions{Filters: filters.NewArgs(filters.Arg("type", "node"))})
+	ofNodes := events.ListOptions{Filters: filters.NewArgs(filters.Arg("type", "node"))}
+	changes, failed := c.swarm("vm1").Events(ctx, ofNodes)
 	watchers.Go(func() {
 		for {
 			select {
@@ -96,7 +97,8 @@ func (c *smallCluster) scale(t *testing.T, service string, replicas int) command
 // failedTasks returns the tasks of all services that have ended by themselves.
 func (c *smallCluster) failedTasks(ctx context.Context) ([]swarm.Task, error) {
 	tasks, err := c.swarm("vm1").TaskList(ctx, swarm.TaskListOptions{})
-	return slices.DeleteFunc(tasks, func(task swarm.Task) bool { return task.Status.State != swarm.TaskStateFailed }), err
+	hasNotFailed := func(task swarm.Task) bool { return task.Status.State != swarm.TaskStateFailed }
+	return slices.DeleteFunc(tasks, hasNotFailed), err
 }
 
 // expectNoKill checks that the replicas still run, and that no other has failed.
@@ -218,8 +220,8 @@ func TestOverloadOfSmallCluster(t *testing.T) {
 
 // No estimate foresees replicas that grow after their start. The kernel kills them, and nothing else.
 func TestReplicasExhaustTheMemory(t *testing.T) {
-	// A CPU quota would not imitate a slow machine here: reclaiming memory overdraws it in the kernel, and the whole host
-	// then stands still until it has paid that back. With all cores, only the equal weights remain.
+	// A CPU quota would not imitate a slow machine here: reclaiming memory overdraws it in the kernel, and the whole
+	// host then stands still until it has paid that back. With all cores, only the equal weights remain.
 	c := startSmallCluster(t, "exhaust", float64(runtime.NumCPU()), "witness")
 	c.watch(t)
 	c.typed(t, "service create --detach --name leak --replicas 15 --restart-delay 1s --env LATE=20s",
