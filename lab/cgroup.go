@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"time"
 )
 
@@ -78,3 +79,16 @@ func removeTree(at string) error {
 	}
 	return nil
 }
+
+// writeSetting writes to a file of a cgroup. If the group lacks the file's controller, the error is fs.ErrNotExist;
+// os.WriteFile would try to create the file, and be denied.
+func writeSetting(path, value string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(value)
+	return errors.Join(err, f.Close())
+}
+
+func writeNumber(path string, n int64) error { return writeSetting(path, strconv.FormatInt(n, 10)) }

@@ -39,11 +39,12 @@ func (l *Lab) dropPageCache(h hostRecord) error {
 		return nil
 	}
 	root, unified := hierarchy("memory")
-	file := "memory.force_empty"
-	if unified {
-		file = "memory.max"
+	at := filepath.Join(root, hostGroup(l.dir, h.Name))
+	if !unified {
+		return unlessMissing(writeNumber(filepath.Join(at, "memory.force_empty"), 0))
 	}
-	return unlessMissing(writeNumber(filepath.Join(root, hostGroup(l.dir, h.Name), file), 0))
+	high := filepath.Join(at, "memory.high") // unlike memory.max, it reclaims without calling the OOM killer
+	return unlessMissing(errors.Join(writeNumber(high, 0), writeSetting(high, "max")))
 }
 
 // unlessMissing returns err unless it says that a file does not exist.

@@ -298,7 +298,7 @@ func limitCPU(at string, unified bool, quota time.Duration) error {
 		if quota == 0 {
 			us = "max"
 		}
-		return os.WriteFile(filepath.Join(at, "cpu.max"), []byte(us+" "+period), 0)
+		return writeSetting(filepath.Join(at, "cpu.max"), us+" "+period)
 	}
 	if quota == 0 {
 		us = "-1"

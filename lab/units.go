@@ -129,13 +129,3 @@ func (l *Lab) separateContainerd(h hostRecord) error {
 	}
 	return nil
 }
-
-// writeNumber writes to an existing file of a cgroup.
-func writeNumber(path string, n int64) error {
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(strconv.FormatInt(n, 10))
-	return errors.Join(err, f.Close())
-}
