@@ -25,6 +25,8 @@ type scaledCluster struct {
 	state   *cluster.State
 	refusal error
 	cpu     float64
+	// memory is what the task uses, and room what its node has left.
+	memory, room usage.Value
 }
 
 func newScaledCluster(policy string) *scaledCluster {
@@ -75,9 +77,10 @@ func (c *scaledCluster) lead(t *testing.T, a *autoscaler) (stop func()) {
 	term.Go(func() {
 		_ = a.run(ctx, func(read func(*usage.History)) {
 			c.mu.Lock()
-			sample := usage.TaskSample{ID: "task", Use: usage.Replica{CPU: usage.Known(c.cpu)}}
+			sample := usage.TaskSample{ID: "task", Use: usage.Replica{CPU: usage.Known(c.cpu), Memory: c.memory}}
 			c.mu.Unlock()
-			h.Add(c.Snapshot(), time.Now(), "node", usage.Report{Tasks: []usage.TaskSample{sample}})
+			h.Add(c.Snapshot(), time.Now(), "node",
+				usage.Report{Node: usage.Node{Room: c.room}, Tasks: []usage.TaskSample{sample}})
 			read(h)
 		})
 	})
@@ -178,4 +181,17 @@ func TestAutoscalingIsRecordedAndReplayed(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "recorded: autoscaling shrinks to 2") {
 		t.Errorf("a replay with another policy: %v", err)
 	}
+}
+
+func TestAutoscalerStopsWhereMemoryEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newScaledCluster("max=8,cpu=0.2")
+		c.memory, c.room = usage.Known(300<<20), usage.Known(200<<20)
+		a := &autoscaler{store: c, logger: slog.New(slog.DiscardHandler), steps: make(chan autoscale.Step, stepBuffer)}
+		defer c.lead(t, a)()
+		n := c.after(time.Minute, 0.9, nil)
+		if d, _ := a.decision("web"); n != 1 || !strings.Contains(d.String(), "a replica needs about 304 MiB") {
+			t.Errorf("%d replicas: %s", n, d)
+		}
+	})
 }

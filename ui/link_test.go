@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -59,6 +60,22 @@ func TestLinkRestoresASandbox(t *testing.T) {
 	// Without its checkpoint, the sandbox no longer knows that the tasks crash. The link must forget it too.
 	src.checkpoints = nil
 	changeAt(t, src, crashing, form{"kind": "continue"})
+	expectRestored(t, src)
+}
+
+func TestSandboxShowsTheMemoryFilter(t *testing.T) {
+	src := newServer(t, 3).source(kindSandbox)
+	changeAt(t, src, maxSteps, form{"kind": "deploy", "name": "model", "image": "x", "replicas": "1", "uses": "3G"})
+	changeAt(t, src, maxSteps, form{"kind": "scale", "service": "model", "replicas": "7"})
+	m := src.at(maxSteps)
+	var waiting []string
+	for task := range m.snap.Tasks() {
+		if simulate.Waiting(task) && task.ServiceAnnotations.Name == "model" {
+			waiting = append(waiting, scheduler.FromSnapshot(m.snap).Explain(task, m.frame().Time).Table[0].Lacks())
+		}
+	}
+	expectEqual(t, "why replicas wait", waiting,
+		[]string{"needs about 3 GiB of memory, room for 2 GiB (Swarm has no such filter)"})
 	expectRestored(t, src)
 }
 
