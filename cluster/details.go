@@ -32,6 +32,8 @@ const (
 	CauseVolumeMoving  Cause = "volume-moving"  // it waits for a volume move, or for the last writes in a drain
 	CauseVolumeLost    Cause = "volume-lost"    // it waits because the node with its data was removed
 	CauseVolumeMissing Cause = "volume-missing" // it waits because its data has gone from the node
+	CauseNoMemory      Cause = "no-memory"      // it waits only because no node has room for what the replicas use
+	CauseUnmeasured    Cause = "unmeasured"     // it waits only until the leader has measured that
 	CausePullFailed    Cause = "pull-failed"    // its node could not pull the image, but another one might
 	CauseExited        Cause = "exited"         // the command of a one-off task has run, and its exit code is not 0
 	CauseNodeMemory    Cause = "node-memory"    // the kernel has killed it because its node ran out of memory

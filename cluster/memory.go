@@ -19,6 +19,28 @@ type Memory struct {
 // Unmeasured is the need of a service whose further replicas wait until the leader has measured the running ones.
 const Unmeasured = math.MaxInt64
 
+// Need returns what a task needs before it has been measured itself, 0 if that is unknown. m may be nil.
+func (m *Memory) Need(t *Task) int64 {
+	if m == nil {
+		return 0
+	}
+	need, r := m.Services[t.ServiceID], t.Spec.Resources
+	if r == nil {
+		return need
+	}
+	// A reservation replaces the estimate. As far as it is higher, it is for the resource filter, as in Swarm.
+	if r.Reservations != nil && r.Reservations.MemoryBytes > 0 {
+		if need == Unmeasured {
+			return 0
+		}
+		need = min(need, r.Reservations.MemoryBytes)
+	}
+	if r.Limits != nil && r.Limits.MemoryBytes > 0 && need != Unmeasured {
+		need = min(need, r.Limits.MemoryBytes)
+	}
+	return need
+}
+
 // Near reports whether no amount differs by more than tolerance. Either may be nil.
 func (m *Memory) Near(o *Memory, tolerance int64) bool {
 	if m == nil || o == nil {

@@ -120,6 +120,7 @@ func New(cfg Config) (*Manager, error) {
 	}
 	m.transfers = volumetransfer.New(volumetransfer.Config{
 		Store: cfg.Store, Nodes: volumecopy.Client{Dial: m.Dial}, IDs: m.ids, Logger: cfg.Logger, Now: cfg.Now,
+		Measured: m.measured,
 	})
 	m.certificates = certificates.NewKeeper(cfg.Store, cfg.Logger)
 	var err error

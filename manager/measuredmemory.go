@@ -38,3 +38,9 @@ func (m *measuredMemory) refresh(snap *cluster.Snapshot) (changed bool) {
 	m.collected = time.Now()
 	return changed
 }
+
+// measured returns the snapshot with the present measurements, if this manager leads.
+func (m *Manager) measured(snap *cluster.Snapshot) *cluster.Snapshot {
+	m.Usage(func(h *usage.History) { snap = snap.WithMemory(h.Memory(snap, time.Now())) })
+	return snap
+}

@@ -8,7 +8,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/job/jobstarter"
-	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -65,7 +64,7 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 			}
 		}
 		if !rebalancer.Next(snap).IsZero() {
-			m.Usage(func(h *usage.History) { snap = snap.WithMemory(h.Memory(snap, time.Now())) })
+			snap = m.measured(snap)
 		}
 		for moves := range slices.Chunk(rebalancer.Due(snap, now), maxBatch) {
 			var changes []cluster.Change

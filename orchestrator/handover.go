@@ -86,7 +86,7 @@ func stopCausesDowntime(old, next *cluster.Task) bool { return old.Running() && 
 
 // isObsoleteReplacement reports whether next has found no node, and is no longer the right way to replace old.
 func isObsoleteReplacement(sl *slot, next, old *cluster.Task, oldIsOutdated bool) bool {
-	if !unassigned(next) {
+	if !unassigned(next) || awaitsMeasurement(next) {
 		return false
 	}
 	if next.CreatedAt.IsZero() {
@@ -335,6 +335,9 @@ func mayOutlastDrain(tx *draft, t *cluster.Task) bool {
 
 // isComingUp reports whether t has a node and is on its way to RUNNING: it is neither held back nor about to stop.
 func isComingUp(tx *draft, t *cluster.Task) bool {
+	if awaitsMeasurement(t) {
+		return true
+	}
 	if !t.Live() || t.Running() {
 		return false
 	}

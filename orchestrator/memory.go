@@ -25,17 +25,45 @@ func (x *pass) retryForMemory() {
 	clear(x.lackMemory)
 }
 
-func lacksMemory(explanation string) bool {
-	return statuscode.First(explanation, statuscode.NoMemory, statuscode.MemoryUnmeasured) != nil
+// fits reports whether t would get a node now. It books nothing.
+func (pc *placer) fits(s *service, t *cluster.Task, v volumeplace.Destination) bool {
+	pl, _, lack := pc.bookNode(s, t, v, "")
+	if lack == "" {
+		pc.tx.accounts.Unbook([]scheduler.Placement{pl})
+	}
+	return lack == ""
 }
 
-// saysNoMoreAboutMemory reports whether a task's status need not be written for a new explanation. Its amounts change
-// with every sample, and the old text tells a new leader that the service did not fit.
-func saysNoMoreAboutMemory(old, explanation string) bool {
-	was, _, waited := statuscode.MemoryNeed.Cut(old)
-	is, _, _ := statuscode.MemoryNeed.Cut(explanation)
-	return waited && (is == was || statuscode.MemoryUnmeasured.In(explanation))
+// lacksOnlyMemory reports whether t, which has found no node, would find one without the memory filter.
+func (pc *placer) lacksOnlyMemory(s *service, t *cluster.Task, v volumeplace.Destination) bool {
+	if pc.tx.snap.Memory().Need(t) == 0 {
+		return false
+	}
+	defer pc.tx.accounts.IgnoreMemory()()
+	return pc.fits(s, t, v)
 }
+
+// waitForMemory is keepPending for a task that lacks only memory, and reports whether it has written the status. The
+// amounts in the explanation change with every sample, so they are written again only if isOutdated is set. The cause
+// stays while the need is unmeasured: it tells a new leader that the service did not fit.
+func (pc *placer) waitForMemory(s *service, t *cluster.Task, explanation string, isOutdated bool) bool {
+	pc.lackMemory[s] = struct{}{}
+	was, cause := statuscode.CauseOf(t), cluster.CauseNoMemory
+	if pc.tx.snap.Memory().Need(t) == cluster.Unmeasured {
+		cause, isOutdated = cluster.CauseUnmeasured, false
+	} else {
+		explanation += "; it starts once a node has room: add a node, or run fewer replicas"
+	}
+	if saysSo := was == cause || was == cluster.CauseNoMemory; saysSo && !isOutdated {
+		return false
+	}
+	pc.keepPending(s, t, swarm.TaskStatePending, messagePending, explanation)
+	pc.tx.setCause(t, cause)
+	return true
+}
+
+// awaitsMeasurement reports whether t gets a node, or a lasting reason to wait, once a new leader has its samples.
+func awaitsMeasurement(t *cluster.Task) bool { return statuscode.CauseOf(t) == cluster.CauseUnmeasured }
 
 // inPlaceOf calls book as if old had stopped, and leaves old out of the scheduler's accounts.
 func (pc *placer) inPlaceOf(old *cluster.Task, book func()) {
@@ -44,47 +72,46 @@ func (pc *placer) inPlaceOf(old *cluster.Task, book func()) {
 	book()
 }
 
-// mustStopFirst reports whether t, a start-first replacement, has no memory until old has stopped. Of the batch of
-// tasks that are being scheduled, that is true for one at a time, so that the other replicas serve.
-func (pc *placer) mustStopFirst(
-	s *service, t, old *cluster.Task, v volumeplace.Destination, batch []*cluster.Task,
-) bool {
-	if pc.tx.snap.Memory() == nil || !pc.tx.outdated(s, old) || !old.Running() {
+// mustStopFirst reports whether t, a start-first replacement, has no memory until old has stopped. That is true
+// for one task at a time, so that the other replicas serve.
+func (pc *placer) mustStopFirst(s *service, t, old *cluster.Task, v volumeplace.Destination) (must bool) {
+	need := pc.tx.snap.Memory().Need(t)
+	if need == 0 || need == cluster.Unmeasured || !pc.tx.outdated(s, old) || !old.Running() {
 		return false
 	}
-	var lack string
-	try := func() {
-		var pl scheduler.Placement
-		if pl, _, lack = pc.bookNode(s, t, v, ""); lack == "" {
-			pc.tx.accounts.Unbook([]scheduler.Placement{pl})
-		}
-	}
-	if try(); !statuscode.NoMemory.In(lack) || isReplacingReplica(pc.tx, s, batch) {
+	if pc.fits(s, t, v) || !pc.lacksOnlyMemory(s, t, v) || isReplacingReplica(pc.tx, s) {
 		return false
 	}
-	pc.inPlaceOf(old, try)
+	pc.inPlaceOf(old, func() { must = pc.fits(s, t, v) })
 	pc.tx.accounts.SetTask(nil, old)
-	return lack == ""
+	return must
 }
 
-// isReplacingReplica reports whether a replica of the service is stopping, or a replacement with a node is starting.
-func isReplacingReplica(tx *draft, s *service, batch []*cluster.Task) bool {
-	if slices.ContainsFunc(batch, func(t *cluster.Task) bool { return tx.planned(t).Live() }) {
+// isReplacingReplica reports whether an old replica is stopping or its replacement is starting, in the service or in
+// the start-first update of another, which is about to free memory.
+func isReplacingReplica(tx *draft, own *service) bool {
+	counts := func(s *service) bool { return s == own || s.obj != nil && s.startsFirst() }
+	isNewReplacement := func(t *cluster.Task) bool {
+		return t.Live() && t.Replaces != "" && counts(tx.services[t.ServiceID])
+	}
+	if slices.ContainsFunc(tx.created, isNewReplacement) {
 		return true
 	}
-	for t := range tx.snap.TasksOfService(s.id) {
-		if t = tx.planned(t); t == nil || t.Running() || !tx.mayBeRunning(t) {
+	for _, s := range tx.services {
+		if !counts(s) || !s.updating() {
 			continue
 		}
-		if !t.Wanted() || s.replacing.Has(tx.slotOf(s, t)) {
-			return true
+		for t := range tx.snap.TasksOfService(s.id) {
+			if t = tx.planned(t); t == nil || t.Running() || !tx.mayBeRunning(t) {
+				continue
+			}
+			if !t.Wanted() || s.replacing.Has(tx.slotOf(s, t)) {
+				return true
+			}
 		}
 	}
 	return false
 }
-
-// StopsFirst reports whether the decision makes a replica of a start-first update stop first, for lack of memory.
-func (d Decision) StopsFirst() bool { return d.Kind == Update && statuscode.StopsFirst.In(d.Reason) }
 
 // stopFirst holds t back until the task that it replaces has stopped, and returns it. No node has seen t yet, so its
 // desired state can still go back.
@@ -94,6 +121,9 @@ func (pc *placer) stopFirst(s *service, t *cluster.Task) *cluster.Task {
 		t, p.whole = p.task, true
 	}
 	t.DesiredState = swarm.TaskStateReady
-	pc.tx.recordFor(Update, s, t.ID, statuscode.StopsFirst.Text())
+	pc.tx.record(Decision{
+		Kind: Update, ServiceID: s.id, Tasks: []string{t.ID}, StopsFirst: true,
+		Reason: "an old replica stops before its replacement starts, because no node has the memory for both",
+	})
 	return t
 }

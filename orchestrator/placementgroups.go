@@ -182,13 +182,16 @@ func groupNode(tx *draft, s *service, t *cluster.Task, preferred string) string 
 	if old := tx.snap.Task(t.Replaces); old != nil {
 		candidates[1] = old.NodeID // if all members have crashed at once, their replica volumes are still there
 	}
-	suitable := make(map[string]bool)
+	demand := volumeplace.Demand(members)
+	suitable, penalty := make(map[string]bool), make(map[string]int)
 	for _, row := range tx.accounts.Explain(t, tx.now).Table {
-		// The nodes with room come first, but a group starts even without.
+		// The nodes with memory for all members come first, but a group starts even without, and stays with its data.
+		if !slices.Contains(candidates[:2], row.NodeID) && !tx.accounts.HasRoom(demand, row.NodeID) {
+			penalty[row.NodeID]++
+		}
 		candidates = append(candidates, row.NodeID)
 		suitable[row.NodeID] = row.Fits || row.LacksOnly(scheduler.FilterMemory)
 	}
-	penalty := make(map[string]int)
 	for _, member := range members {
 		for node, n := range nodesOfMembers(tx, tx.services[member.ID]) {
 			penalty[node] += n
@@ -198,7 +201,6 @@ func groupNode(tx *draft, s *service, t *cluster.Task, preferred string) string 
 		penalty[node]++
 	}
 	slices.SortStableFunc(candidates, func(a, b string) int { return penalty[a] - penalty[b] })
-	demand := volumeplace.Demand(members)
 	for _, node := range candidates {
 		if suitable[node] && tx.accounts.FitTogether(demand, node) {
 			return node

@@ -49,4 +49,6 @@ type Decision struct {
 	Reason string
 	// Placement says how the scheduler chose the nodes. It is set for [Place] and [Wait] only.
 	Placement *scheduler.Decision
+	// StopsFirst is set if a task of a start-first update lets its predecessor stop first, for lack of memory.
+	StopsFirst bool `json:",omitempty"`
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -121,15 +122,18 @@ func (pc *placer) scheduleGroup(s *service, tasks []*cluster.Task) {
 	pc.fillEndpoints(s, tasks)
 	res := pc.tx.accounts.Place(scheduler.Group{Task: tasks[0], N: len(tasks)}, pc.tx.now)
 	nets := pc.allocator.networksOf(pc.tx.snap, s, tasks[0])
+	lacksMemory := len(res.Placements) < len(tasks) && pc.lacksOnlyMemory(s, tasks[0], volumeplace.Destination{})
 	short := "" // why a task with a node could not get its addresses
 	var placed, waiting []string
 	var lost []scheduler.Placement // placements of tasks that got no addresses
 	for i, t := range tasks {
 		if i >= len(res.Placements) {
-			if !saysNoMoreAboutMemory(t.Status.Err, res.Explanation) { // such tasks are tried in every pass
-				waiting = append(waiting, t.ID)
+			if !lacksMemory {
+				pc.keepPending(s, t, swarm.TaskStatePending, messagePending, res.Explanation)
+			} else if !pc.waitForMemory(s, t, res.Explanation, len(res.Placements) > 0) {
+				continue // it is tried in every pass, which is no news
 			}
-			pc.keepPending(s, t, swarm.TaskStatePending, messagePending, res.Explanation)
+			waiting = append(waiting, t.ID)
 			continue
 		}
 		if err := pc.assign(s, t, res.Placements[i], nets, messageAssigned); err != "" {
@@ -273,12 +277,6 @@ func (pc *placer) assign(s *service, t *cluster.Task, pl scheduler.Placement, ne
 
 // keepPending writes into a task why it has no node yet. A stored task is written only if the reason has changed.
 func (pc *placer) keepPending(s *service, t *cluster.Task, state swarm.TaskState, message, err string) {
-	if lacksMemory(err) {
-		pc.lackMemory[s] = struct{}{}
-	}
-	if saysNoMoreAboutMemory(t.Status.Err, err) {
-		return
-	}
 	advised := err + pendingHint(t, err)
 	if t.CreatedAt.IsZero() {
 		t.Status, t.Details = swarm.TaskStatus{Timestamp: pc.tx.now, State: state, Message: message, Err: advised}, nil
@@ -301,8 +299,6 @@ func pendingHint(t *cluster.Task, explanation string) string {
 		return "; to allow what the task needs, run 'miniswarm node update --allow " +
 			cluster.Needs(t.Spec.ContainerSpec).String() +
 			" NODE', which replaces the list in the node's label " + cluster.LabelAllow
-	case statuscode.NoMemory.In(explanation):
-		return "; it starts once a node has room: add a node, or run fewer replicas"
 	case statuscode.NoDataPlane.In(explanation):
 		return "; 'miniswarm doctor --all' says why they are unavailable"
 	}

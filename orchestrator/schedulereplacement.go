@@ -53,7 +53,7 @@ func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (other
 	var lenders []*cluster.Task
 	schedule := func(t *cluster.Task, v volumeplace.Destination, preferred string, why *scheduler.Decision) {
 		old := predecessor(pc.tx, s, t)
-		if old != nil && !waitsFor(t, old) && pc.mustStopFirst(s, t, old, v, tasks) {
+		if old != nil && !waitsFor(t, old) && pc.mustStopFirst(s, t, old, v) {
 			t = pc.stopFirst(s, t)
 		}
 		if old == nil || !waitsFor(t, old) {
@@ -216,8 +216,12 @@ func (pc *placer) scheduleOne(
 		if t.Labels[cluster.LabelVolumeNode] == "" && !s.mode.job() {
 			pc.tx.assumeVolumes(t, v.Node, false) // the next replica must not wait for the same volume
 		}
-		pc.keepPending(s, t, swarm.TaskStatePending, messagePending, lack)
-		pc.tx.setCause(t, v.Cause)
+		if pc.lacksOnlyMemory(s, t, v) {
+			pc.waitForMemory(s, t, lack, false)
+		} else {
+			pc.keepPending(s, t, swarm.TaskStatePending, messagePending, lack)
+			pc.tx.setCause(t, v.Cause)
+		}
 		if t.CreatedAt.IsZero() {
 			pc.tx.record(Decision{Kind: Wait, ServiceID: s.id, Tasks: []string{t.ID}, Reason: lack,
 				Placement: decision})

@@ -10,7 +10,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
-	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 // This file writes the UpdateStatus of a rolling update (update.go): in progress, stuck and why, or completed.
@@ -165,8 +164,7 @@ func (s *service) nothingStarted() bool {
 // mayFindNode reports whether a pending task fits somewhere now, or may fit on a node that is down.
 func (pc *placer) mayFindNode(s *service, t *cluster.Task) bool {
 	v := destination(pc.tx, s, t)
-	if pl, _, lack := pc.bookNode(s, t, v, ""); lack == "" {
-		pc.tx.accounts.Unbook([]scheduler.Placement{pl})
+	if pc.fits(s, t, v) || pc.lacksOnlyMemory(s, t, v) {
 		return true
 	}
 	if requiredNode(pc.tx, s, t) != "" || v.Node != "" || v.Wait != "" {

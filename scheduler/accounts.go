@@ -36,8 +36,9 @@ type Accounts struct {
 	failuresSwept time.Time
 
 	// memory is nil without measurements. vacated is the node of [Accounts.Vacate].
-	memory  *cluster.Memory
-	vacated *node
+	memory        *cluster.Memory
+	vacated       *node
+	ignoresMemory bool
 
 	// overlays has the ids of the networks that data planes carry.
 	overlays map[string]struct{}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
@@ -43,23 +45,10 @@ func (a *Accounts) Vacate(nodeID string) (undo func()) {
 	return func() { a.vacated = nil }
 }
 
-// needOf returns the memory that a task needs before it has been measured itself, 0 if that is unknown.
-func (a *Accounts) needOf(t *cluster.Task) int64 {
-	if a.memory == nil {
-		return 0
-	}
-	need, r := a.memory.Services[t.ServiceID], t.Spec.Resources
-	if need == cluster.Unmeasured || r == nil {
-		return need
-	}
-	if r.Limits != nil && r.Limits.MemoryBytes > 0 {
-		need = min(need, r.Limits.MemoryBytes)
-	}
-	// A reservation replaces the estimate. A higher one is for the resource filter, as in Swarm.
-	if r.Reservations != nil && r.Reservations.MemoryBytes > 0 {
-		need = min(need, r.Reservations.MemoryBytes)
-	}
-	return need
+// IgnoreMemory turns the memory filter off until undo is called.
+func (a *Accounts) IgnoreMemory() (undo func()) {
+	a.ignoresMemory = true
+	return func() { a.ignoresMemory = false }
 }
 
 // memoryOf returns what a placed task takes of its node's room.
@@ -69,7 +58,7 @@ func (a *Accounts) memoryOf(t *cluster.Task) int64 {
 			return used
 		}
 	}
-	return bookable(a.needOf(t))
+	return bookable(a.memory.Need(t))
 }
 
 // bookable returns what a task with that need takes of its node's room.
@@ -81,8 +70,8 @@ func bookable(need int64) int64 {
 }
 
 // room returns the memory that the node has for further replicas.
-func (d *requirements) room(nd *node) int64 {
-	all, measured := d.memory.Nodes[nd.id]
+func (nd *node) room(m *cluster.Memory) int64 {
+	all, measured := m.Nodes[nd.id]
 	if !measured {
 		all = cmp.Or(nd.mem, cluster.Unmeasured-1) // a node of unknown size excludes nothing
 	}
@@ -90,11 +79,34 @@ func (d *requirements) room(nd *node) int64 {
 }
 
 func memoryCapacity(d *requirements, nd *node, _ int32) int64 {
-	fitting := timesFitting(d.room(nd), d.need)
+	fitting := timesFitting(nd.room(d.memory), d.need)
 	if nd == d.exempt {
 		return max(fitting, 1)
 	}
 	return fitting
+}
+
+// isFirst reports whether the service has no active task, or has them only on one node that is being drained.
+func (a *Accounts) isFirst(d *requirements) bool {
+	if d.service == nil || d.service.nodes != 1 {
+		return d.service == nil
+	}
+	isLeaving := false
+	d.service.each(func(num, _ int32) {
+		n := a.byNumber[num].obj
+		isLeaving = n != nil && availability(n) == swarm.NodeAvailabilityDrain
+	})
+	return isLeaving
+}
+
+// HasRoom reports whether the measured memory of a node suffices for all tasks of the groups.
+func (a *Accounts) HasRoom(groups []Group, nodeID string) bool {
+	var need int64
+	for _, g := range groups {
+		need += int64(g.N) * bookable(a.memory.Need(g.Task))
+	}
+	nd := a.byID[nodeID]
+	return need == 0 || nd != nil && need <= nd.room(a.memory)
 }
 
 // lastResort returns the node with the most room if only memory keeps a task off all nodes, and nil otherwise.
@@ -104,7 +116,7 @@ func (a *Accounts) lastResort(d *requirements) (best *node) {
 		case filterNone:
 			return nil
 		case FilterMemory: // the last filter, so the node has passed all others
-			if best == nil || d.room(nd) > d.room(best) {
+			if best == nil || nd.room(d.memory) > best.room(d.memory) {
 				best = nd
 			}
 		}
@@ -114,11 +126,11 @@ func (a *Accounts) lastResort(d *requirements) (best *node) {
 
 func memoryDetail(d *requirements, nd *node, passed bool) string {
 	const departure = " (Swarm has no such filter)"
-	switch room := d.room(nd); {
+	switch room := nd.room(d.memory); {
 	case passed && room < d.need:
 		return "a service's first replica starts even without room" + departure
 	case d.need == cluster.Unmeasured:
-		return statuscode.MemoryUnmeasured.Text()
+		return statuscode.Unmeasured.Text()
 	default:
 		return fmt.Sprintf("needs about %s of memory, room for %s", mebibytes(d.need), mebibytes(room)) + departure
 	}
@@ -126,21 +138,25 @@ func memoryDetail(d *requirements, nd *node, passed bool) string {
 
 // withMemory adds the need, and the room of those nodes that only memory excludes, to the explanation of a task.
 func (d *requirements) withMemory(explanation string, nodes []*node) string {
-	if !statuscode.NoMemory.In(explanation) {
+	if explanation == "" || d.need == 0 {
+		return explanation
+	}
+	lacking := slices.DeleteFunc(slices.Clone(nodes), func(nd *node) bool { return d.firstFailed(nd) != FilterMemory })
+	if len(lacking) == 0 {
 		return explanation
 	}
 	if d.need == cluster.Unmeasured {
-		return statuscode.MemoryUnmeasured.Text()
+		return statuscode.Unmeasured.Text()
 	}
-	lacking := slices.DeleteFunc(slices.Clone(nodes), func(nd *node) bool { return d.firstFailed(nd) != FilterMemory })
 	slices.SortStableFunc(lacking, func(x, y *node) int {
-		return cmp.Or(cmp.Compare(d.room(y), d.room(x)), CompareNames(x.name(), y.name()))
+		return cmp.Or(cmp.Compare(y.room(d.memory), x.room(d.memory)), CompareNames(x.name(), y.name()))
 	})
 	rooms := make([]string, len(lacking))
 	for i, nd := range lacking {
-		rooms[i] = mebibytes(d.room(nd)) + " on " + nd.name()
+		rooms[i] = mebibytes(nd.room(d.memory)) + " on " + nd.name()
 	}
-	return explanation + statuscode.MemoryNeed.Text(mebibytes(d.need), plural.FirstFew(rooms, maxRoomsShown))
+	return fmt.Sprintf("%s; a replica needs about %s, and there is room for %s",
+		explanation, mebibytes(d.need), plural.FirstFew(rooms, maxRoomsShown))
 }
 
 // mebibytes formats an estimate, whose smaller parts mean nothing.

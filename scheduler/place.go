@@ -82,7 +82,7 @@ func (a *Accounts) Check(t *cluster.Task, nodeID string, _ time.Time) (Placement
 	}
 	d := a.requirementsOf(t)
 	d.holder.task = t.ID
-	if isFirstOnOwnNode := t.NodeID != "" && d.service.count(nd.num) == 0; isFirstOnOwnNode || d.service == nil {
+	if isFirstOnOwnNode := t.NodeID != "" && d.service.count(nd.num) == 0; isFirstOnOwnNode || a.isFirst(d) {
 		d.exempt = nd
 	}
 	if f := d.firstFailed(nd); f != filterNone {

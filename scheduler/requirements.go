@@ -41,7 +41,10 @@ func (a *Accounts) requirementsOf(t *cluster.Task) *requirements {
 	d := &requirements{
 		serviceID: t.ServiceID, service: a.services[t.ServiceID], eligible: a.eligibleFor(t), spec: &t.Spec,
 		holder: portHolder{service: t.ServiceAnnotations.Name}, pack: a.strategy.Packs(t),
-		need: a.needOf(t), exempt: a.vacated, memory: a.memory,
+		exempt: a.vacated, memory: a.memory,
+	}
+	if !a.ignoresMemory {
+		d.need = a.memory.Need(t)
 	}
 	d.rules = &d.eligible.rules
 	d.key = pendingKey{versionOf(t), d.eligible.key}
@@ -64,7 +67,7 @@ func (a *Accounts) requirementsOf(t *cluster.Task) *requirements {
 			d.limits |= 1 << i
 		}
 	}
-	if isFirst := d.service == nil; isFirst && d.need > 0 && d.exempt == nil {
+	if d.need > 0 && d.exempt == nil && a.isFirst(d) {
 		d.exempt = a.lastResort(d) // a service's first replica always starts
 	}
 	return d

@@ -10,9 +10,9 @@ func (a *Accounts) BookTogether(groups []Group, nodeID string) bool {
 	if nd == nil || nd.obj == nil {
 		return false
 	}
+	defer a.IgnoreMemory()() // it keeps no group from starting, only its further replicas
 	for _, g := range groups {
 		d := a.requirementsOf(g.Task)
-		d.need = 0 // measured memory keeps no group from starting, only its further replicas
 		room, _ := d.capacity(nd, d.service.count(nd.num))
 		if d.firstFailed(nd) != filterNone || int(room) < g.N {
 			a.rollbackTo(start)

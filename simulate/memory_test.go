@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -188,7 +189,8 @@ func TestUpdateMakesItsOwnRoom(t *testing.T) {
 			if most, fewest := extremes(p.frames[from:]); most != c.most || fewest != c.fewest {
 				t.Errorf("a node had up to %d containers, and down to %d replicas served", most, fewest)
 			}
-			saysSo := func(f Frame) bool { return slices.ContainsFunc(f.Decisions, orchestrator.Decision.StopsFirst) }
+			stopsFirst := func(d orchestrator.Decision) bool { return d.StopsFirst }
+			saysSo := func(f Frame) bool { return slices.ContainsFunc(f.Decisions, stopsFirst) }
 			if got := slices.ContainsFunc(p.frames, saysSo); got != c.stopsFirst {
 				t.Errorf("a decision to stop first: %v", got)
 			}
@@ -287,5 +289,113 @@ func TestPlacementsStayWhereEverythingFits(t *testing.T) {
 		if !slices.Equal(placements[0], placements[1]) {
 			t.Errorf("seed %d: without measurements %v\nwith them %v", seed, placements[0], placements[1])
 		}
+	}
+}
+
+// fewestOf returns the fewest replicas of a service that have run at once.
+func fewestOf(frames []Frame, service string) int {
+	fewest := MaxTasks
+	for _, f := range frames {
+		tasks := slices.Collect(f.Snapshot.TasksOfService(service))
+		fewest = min(fewest, len(slices.DeleteFunc(tasks, func(t *cluster.Task) bool { return !t.Running() })))
+	}
+	return fewest
+}
+
+func startFirst(s *swarm.ServiceSpec) {
+	s.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst, Parallelism: 1}
+}
+
+func (p *played) drain(node string) {
+	p.play(func(w *World) error {
+		return w.UpdateNodes(func(s *swarm.NodeSpec) { s.Availability = swarm.NodeAvailabilityDrain }, p.node(node))
+	})
+}
+
+func TestServicesOfAStackTakeTurnsWithTheSpareMemory(t *testing.T) {
+	p, names := newPlayed(t, scheduler.Spread, 4), []string{"a", "b", "c"}
+	for _, name := range names {
+		p.play(create(name, 1, 0, swarm.Placement{}))
+		p.uses(name, 230)
+	}
+	from := len(p.frames)
+	p.play(func(w *World) error {
+		var changes []cluster.Change
+		for _, name := range names {
+			s := *w.Snapshot().Service(name)
+			s.SpecVersion.Index, s.Spec.TaskTemplate.ForceUpdate = s.Version.Index, 1
+			startFirst(&s.Spec)
+			changes = append(changes, cluster.UpdateOf(&s))
+		}
+		return w.Commit(changes...)
+	})
+	for _, name := range names {
+		state := p.Snapshot().Service(name).UpdateStatus.State
+		if fewest := fewestOf(p.frames[from:], name); fewest != 1 || state != swarm.UpdateStateCompleted {
+			t.Errorf("the update of %s is %s, and left %d replicas running", name, state, fewest)
+		}
+	}
+}
+
+func TestDrainKeepsAnOnlyReplicaUp(t *testing.T) {
+	p := measured(t, 2, 1, 500)
+	p.play(create("other", 1, 0, swarm.Placement{}))
+	p.uses("other", 600)
+	p.edit("web", startFirst)
+	from := len(p.frames)
+	p.drain("node1")
+	if p.want("web", 0, 0, 1); fewestOf(p.frames[from:], "web") != 1 {
+		t.Error("the replica stopped before its replacement ran")
+	}
+}
+
+func TestDrainWaitsForANewLeadersMeasurements(t *testing.T) {
+	p := measured(t, 2, 2, 10)
+	p.edit("web", startFirst)
+	p.play(func(w *World) error { w.MeasureMemory("web", cluster.Unmeasured); return nil })
+	p.drain("node1")
+	p.want("web", 1, 1, 1)
+	p.uses("web", 10)
+	p.want("web", 0, 0, 2)
+}
+
+func TestReservationWaitsForNoMeasurement(t *testing.T) {
+	p := measured(t, 1, 1, 10)
+	p.edit("web", func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{MemoryBytes: 20 * mib}}
+	})
+	p.play(func(w *World) error { w.MeasureMemory("web", cluster.Unmeasured); return nil })
+	p.scale("web", 3)
+	p.want("web", 0, 3)
+}
+
+func TestPlacementGroupFailsOverToTheNodeWithRoom(t *testing.T) {
+	for _, c := range []struct {
+		onNode2, waiting int
+		running          []int
+	}{{5, 0, []int{0, 2}}, {330, 1, []int{1, 0}}} {
+		p := newPlayed(t, scheduler.Spread, 4, 4, 4)
+		on := func(node string) swarm.Placement {
+			return swarm.Placement{Constraints: []string{"node.hostname==" + node}}
+		}
+		p.play(create("one", 1, 0, on("node1")))
+		p.play(create("three", 3, 0, on("node2")))
+		p.play(func(w *World) error {
+			var changes []cluster.Change
+			for i, name := range []string{"db", "web"} {
+				s := &cluster.Service{}
+				s.ID, s.Spec.Name = name, name
+				s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(i + 1))}
+				s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: name}
+				s.Spec.Labels = map[string]string{cluster.LabelPlacementGroup: `{"name":"g"}`, stacklabel.Key: "s"}
+				changes = append(changes, cluster.CreateOf(s))
+			}
+			return w.Commit(changes...)
+		})
+		for name, use := range map[string]int{"one": 900, "three": c.onNode2, "db": 50, "web": 400} {
+			p.uses(name, int64(use))
+		}
+		p.play(fail(p.node("node3")))
+		p.want("web", c.waiting, c.running...)
 	}
 }

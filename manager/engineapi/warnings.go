@@ -42,7 +42,7 @@ func (f *forwarder) serviceWarnings(c Manager, w http.ResponseWriter, r *http.Re
 	// A command that probes the domains itself knows more about why requests fail, and sends requests=false.
 	options := warnings.Options{FailingRequests: r.URL.Query().Get("requests") != "false", Unchecked: f.isUnchecked}
 	options.StoppedFirst = func(taskID string) bool {
-		return slices.ContainsFunc(c.Decisions(taskID), orchestrator.Decision.StopsFirst)
+		return slices.ContainsFunc(c.Decisions(taskID), func(d orchestrator.Decision) bool { return d.StopsFirst })
 	}
 	return reply(w, http.StatusOK, warnings.ForService(r.Context(), c, snap, svc, options))
 }

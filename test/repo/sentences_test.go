@@ -23,8 +23,8 @@ var sentenceReaders = map[string]string{
 	"internal/volume/volumeplace":      "VolumeLost VolumeMoving VolumeUndecided WaitsForVolume",
 	"orchestrator": "HostPort InProgress MaxReplicas NetworkFull NoAddress NoDataPlane NoDevices NoGPUs NoPrivileged " +
 		"Started UpdateWaits",
-	"scheduler": "Constraints HostPort MaxReplicas NoDataPlane NoDevices NoGPUs NoPlugin NoPrivileged NoResources " +
-		"NoSuitableNode NotReady Platform TooOld",
+	"scheduler": "Constraints HostPort MaxReplicas NoDataPlane NoDevices NoGPUs NoMemory NoPlugin NoPrivileged " +
+		"NoResources NoSuitableNode NotReady Platform TooOld",
 	"ui": "WaitsForVolume",
 }
 

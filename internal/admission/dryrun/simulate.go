@@ -18,7 +18,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 	"github.com/miniswarm/miniswarm/internal/job/jobs"
@@ -431,9 +430,9 @@ func (s *Simulation) Run(more func() bool) Response {
 // addTasks adds the tasks that start, stop and stay to the plan of their service.
 func (s *Simulation) addTasks(plan *ServicePlan, result *history, why map[string]string) {
 	after := result.Snapshot
-	stopsFirst := func(d orchestrator.Decision) bool { return d.ServiceID == plan.ID && d.StopsFirst() }
-	if slices.ContainsFunc(result.Decisions, stopsFirst) {
-		plan.Notes = append(plan.Notes, statuscode.StopsFirst.Text())
+	stopsFirst := func(d orchestrator.Decision) bool { return d.ServiceID == plan.ID && d.StopsFirst }
+	if i := slices.IndexFunc(result.Decisions, stopsFirst); i >= 0 {
+		plan.Notes = append(plan.Notes, result.Decisions[i].Reason)
 	}
 	for t := range s.before.TasksOfService(plan.ID) {
 		if !isLive(t) {

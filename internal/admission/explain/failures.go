@@ -2,7 +2,6 @@ package explain
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -26,9 +25,9 @@ func (e *Explainer) replacement(t *cluster.Task, recorded []orchestrator.Decisio
 		if d.Kind == orchestrator.Restart && lost != nil {
 			return "replaces a task: " + d.Reason
 		}
-	}
-	if slices.ContainsFunc(recorded, orchestrator.Decision.StopsFirst) {
-		return statuscode.StopsFirst.Text()
+		if d.StopsFirst {
+			return d.Reason
+		}
 	}
 	old := e.snap.Task(t.Replaces)
 	if old == nil || old.NodeID == "" || old.NodeID == t.NodeID {

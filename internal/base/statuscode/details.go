@@ -35,6 +35,10 @@ func CauseOf(t *cluster.Task) cluster.Cause {
 		return cluster.CauseReadyTimeout
 	case PullFailed.In(st.Err):
 		return cluster.CausePullFailed
+	case NoMemory.In(st.Err):
+		return cluster.CauseNoMemory
+	case Unmeasured.In(st.Err):
+		return cluster.CauseUnmeasured
 	case NodeOutOfMemory.In(st.Err):
 		return cluster.CauseNodeMemory
 	}

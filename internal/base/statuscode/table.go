@@ -27,6 +27,8 @@ var (
 	WaitsForPath   = code(
 		"waits for node %s, which has its path %s: the node is %s, and the available nodes lack the path",
 		`^waits for node \S+, which has its path `)
+	Unmeasured = code("waits until the leader has measured the memory of the running replicas",
+		`waits until the leader has measured`)
 	NoSuitableNode = code("no suitable node", `^no suitable node`)
 )
 
@@ -58,15 +60,6 @@ var (
 	MaxReplicas = code("max replicas per node limit exceed%.0s", `max replicas per node limit exceed`)
 	TooOld      = code("miniswarm is too old on %s", `miniswarm is too old on `)
 	NoMemory    = code("insufficient memory on %s", `insufficient memory on `)
-)
-
-// The texts about measured memory. MemoryNeed follows NoMemory, and StopsFirst is the reason of a decision.
-var (
-	MemoryNeed       = code("; a replica needs about %s, and there is room for %s", `; a replica needs about `)
-	MemoryUnmeasured = code("waits until the leader has measured the memory of the running replicas",
-		`waits until the leader has measured the memory`)
-	StopsFirst = code("an old replica stops before its replacement starts, because no node has the memory for both",
-		`^an old replica stops before its replacement starts`)
 )
 
 // Errors of starting tasks that wait for their health check or the baseline. HealthOverdue fails an update.

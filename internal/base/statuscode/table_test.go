@@ -25,8 +25,7 @@ var all = map[*Code][]any{
 	VolumeExcluded: {"vm1", "data", "advice"}, VolumeMissing: {"data", "vm1", "advice"},
 	ErrorRateExceeded: {"all fail"}, ErrorRateFine: nil, ErrorRateShared: nil, ErrorRateUnjudged: nil,
 	ErrorRateAlone: nil, NotHealthyYet: {"why"}, HealthOverdue: {"why"}, PullFailed: nil,
-	WaitsForPath: {"vm1", "/a", "down"}, NoMemory: {"1 node"}, MemoryNeed: {"1 GiB", "0 B on vm1"},
-	MemoryUnmeasured: nil, StopsFirst: nil,
+	WaitsForPath: {"vm1", "/a", "down"}, NoMemory: {"1 node"}, Unmeasured: nil,
 }
 
 func TestTextsHaveTheirCodes(t *testing.T) {

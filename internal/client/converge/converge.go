@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -38,6 +39,8 @@ const (
 	// maxReasons limits how many nodes are named with their reasons.
 	maxReasons = 10
 )
+
+var amounts = regexp.MustCompile(`[\d.]+ \w*B`)
 
 // Service waits until a service has converged, and shows the progress. For tasks without a node it shows why
 // no node can take them. It returns an error with the reasons if the service cannot run, or was rolled back.
@@ -121,7 +124,7 @@ func (w Waiter) watchTasks(
 	cl := w.Client
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	var shown map[string]bool // the nodes whose reasons are on the screen
+	var shown map[string]string // the reasons on the screen by node, without their amounts, which change all the time
 	for {
 		select {
 		case <-ctx.Done():
@@ -169,7 +172,7 @@ func (w Waiter) watchTasks(
 				out.message(r)
 			}
 		}
-		now := make(map[string]bool)
+		now := make(map[string]string)
 		status := "no longer holds up the service; 'miniswarm service ps " + svc.Spec.Name + "' shows where tasks went"
 		if len(current) == 0 || slices.ContainsFunc(current, func(t swarm.Task) bool { return t.NodeID == "" }) {
 			status = "checking again whether a task fits there"
@@ -179,12 +182,13 @@ func (w Waiter) watchTasks(
 				out.line(message{ID: "pending", Status: current[i].Status.Err})
 			}
 			for _, r := range pendingReasons(ctx, cl, current[i].ID) {
-				now[r.ID] = true
-				out.message(r)
+				if now[r.ID] = amounts.ReplaceAllString(r.Status, ""); now[r.ID] != shown[r.ID] {
+					out.message(r)
+				}
 			}
 		}
 		for node := range shown {
-			if !now[node] {
+			if _, stays := now[node]; !stays {
 				out.message(message{ID: node, Status: status})
 			}
 		}

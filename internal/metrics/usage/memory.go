@@ -57,7 +57,8 @@ func (h *History) Memory(snap *cluster.Snapshot, now time.Time) *cluster.Memory 
 	m := &cluster.Memory{Nodes: map[string]int64{}, Services: h.estimateNeeds(snap, now), Tasks: map[string]int64{}}
 	if h.awaitsReports(snap, now) {
 		for t := range snap.Tasks() {
-			if t.Running() && t.AppliedAt.Before(h.began) && isReady(snap.Node(t.NodeID)) {
+			isEarlierReplica := t.Running() && t.JobIteration == nil && t.AppliedAt.Before(h.began)
+			if isEarlierReplica && isReady(snap.Node(t.NodeID)) {
 				m.Services[t.ServiceID] = cluster.Unmeasured
 			}
 		}
@@ -65,17 +66,21 @@ func (h *History) Memory(snap *cluster.Snapshot, now time.Time) *cluster.Memory 
 	if len(m.Services) == 0 {
 		return nil
 	}
-	for nodeID, report := range h.memory {
+	for n := range snap.Nodes() {
+		report, reported := h.memory[n.ID]
+		if size := n.Description.Resources.MemoryBytes; !reported && size > 0 {
+			m.Nodes[n.ID] = size / 2 // it has just joined or returned, and gets tasks before its first report
+		}
 		all := int64(report.room.Or(0)) - nodeReserve
 		for _, sample := range report.tasks {
 			all += sample.used // a task that has ended since leaves room
 			m.Tasks[sample.id] = sample.used
-			if t := snap.Task(sample.id); t != nil && isStarting(t, now) && m.Services[t.ServiceID] != cluster.Unmeasured {
-				m.Tasks[t.ID] = max(sample.used, m.Services[t.ServiceID])
+			if t := snap.Task(sample.id); t != nil && isStarting(t, now) && m.Need(t) != cluster.Unmeasured {
+				m.Tasks[t.ID] = max(sample.used, m.Need(t))
 			}
 		}
 		if report.room.Known() {
-			m.Nodes[nodeID] = max(0, all)
+			m.Nodes[n.ID] = max(0, all)
 		}
 	}
 	return m
@@ -119,6 +124,9 @@ func (h *History) estimateNeeds(snap *cluster.Snapshot, now time.Time) map[strin
 	}
 	needs := map[string]int64{}
 	for s := range snap.Services() {
+		if s.JobStatus != nil {
+			continue // one task of a job says little about the next
+		}
 		need, isWarm := typicalUse(running[s.ID])
 		earlier, isKnown := h.needs[s.ID]
 		switch {
@@ -150,7 +158,7 @@ func typicalUse(replicas []replicaMemory) (used int64, isWarm bool) {
 
 func waitsForMemory(snap *cluster.Snapshot, s *cluster.Service) bool {
 	for t := range snap.TasksOfService(s.ID) {
-		if t.Wanted() && t.Status.State == swarm.TaskStatePending && statuscode.NoMemory.In(t.Status.Err) {
+		if t.Wanted() && statuscode.CauseOf(t) == cluster.CauseNoMemory {
 			return true
 		}
 	}

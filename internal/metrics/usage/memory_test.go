@@ -8,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
 // measuredReplica has run for age on the node n1, or is starting if age is negative. It uses that many MiB.
@@ -23,6 +22,7 @@ type memoryCluster struct {
 	now   time.Time
 	snap  *cluster.Snapshot
 	extra []cluster.Object
+	isJob bool
 }
 
 func newMemoryCluster() *memoryCluster {
@@ -35,12 +35,15 @@ func (c *memoryCluster) report(replicas ...measuredReplica) {
 	c.now = c.now.Add(time.Second)
 	state, web := cluster.NewState(), &cluster.Service{}
 	web.ID, web.Spec.Name = "web", "web"
+	if c.isJob {
+		web.JobStatus = &swarm.JobStatus{}
+	}
 	for _, o := range append(c.extra, web) {
 		state.Restore(o)
 	}
 	for _, id := range []string{"n1", "n2"} {
 		n := &cluster.Node{}
-		n.ID, n.Status.State = id, swarm.NodeStateReady
+		n.ID, n.Status.State, n.Description.Resources.MemoryBytes = id, swarm.NodeStateReady, 1<<30
 		state.Restore(n)
 	}
 	report := Report{Node: Node{Room: Known(500 << 20)}}
@@ -50,6 +53,9 @@ func (c *memoryCluster) report(replicas ...measuredReplica) {
 		t.DesiredState, t.Status.State = swarm.TaskStateRunning, swarm.TaskStateRunning
 		if r.age < 0 {
 			t.Status.State, t.AppliedAt = swarm.TaskStateStarting, c.now.Add(-time.Hour)
+		}
+		if c.isJob {
+			t.JobIteration = &swarm.Version{}
 		}
 		state.Restore(t)
 		const cache = 64 << 20
@@ -106,8 +112,11 @@ func TestStartingReplicasCountInFull(t *testing.T) {
 			t.Errorf("replica %d takes %d MiB, want %d", i, got>>20, want)
 		}
 	}
-	if got, want := m.Nodes["n1"]>>20, int64(500+570-64); got != want || len(m.Nodes) != 1 {
-		t.Errorf("n1 offers %d MiB, want %d; all nodes: %v", got, want, m.Nodes)
+	if got, want := m.Nodes["n1"]>>20, int64(500+570-64); got != want {
+		t.Errorf("n1 offers %d MiB, want %d", got, want)
+	}
+	if got := m.Nodes["n2"] >> 20; got != 512 {
+		t.Errorf("before its first report, a node of 1 GiB offers %d MiB", got)
 	}
 	c.Add(c.snap, c.now, "n2", Report{}) // as of the release before
 	if m := c.Memory(c.snap, c.now); len(m.Nodes) != 1 {
@@ -156,7 +165,7 @@ func TestNewLeaderWaitsForReports(t *testing.T) {
 func TestWhatDidNotFitWaitsAfterAPowerFailure(t *testing.T) {
 	c, waiting := newMemoryCluster(), &cluster.Task{}
 	waiting.ID, waiting.ServiceID, waiting.Slot, waiting.DesiredState = "waiting", "web", 9, swarm.TaskStateRunning
-	waiting.Status = swarm.TaskStatus{State: swarm.TaskStatePending, Err: statuscode.NoMemory.Text("2 nodes")}
+	waiting.Status.State, waiting.Details = swarm.TaskStatePending, &cluster.StatusDetails{Cause: cluster.CauseNoMemory}
 	c.now, c.extra = c.now.Add(time.Hour), []cluster.Object{waiting}
 	for _, step := range []struct {
 		replicas []measuredReplica
@@ -164,6 +173,16 @@ func TestWhatDidNotFitWaitsAfterAPowerFailure(t *testing.T) {
 	}{{nil, -1}, {[]measuredReplica{{time.Second, 10}}, -1}, {[]measuredReplica{{warmupTime, 150}}, 150}} {
 		if c.report(step.replicas...); c.need() != step.want {
 			t.Errorf("with %v the need is %d MiB, want %d", step.replicas, c.need(), step.want)
+		}
+	}
+}
+
+func TestJobsHaveNoNeed(t *testing.T) {
+	c := newMemoryCluster()
+	c.isJob = true
+	for range 5 { // also while a new leader waits for reports
+		if c.report(measuredReplica{time.Hour, 600}); c.need() != 0 {
+			t.Errorf("a job needs %d MiB", c.need())
 		}
 	}
 }

@@ -79,6 +79,9 @@ func (c *Carrier) preflights(ctx context.Context, dry bool) func(*cluster.Snapsh
 			}
 			return r.info, r.err
 		}
+		if c.cfg.Measured != nil {
+			snap = c.cfg.Measured(snap)
+		}
 		return &preflight{
 			snap: snap, now: c.cfg.Now(), ids: c.cfg.IDs, dry: dry, inspect: inspect, draining: c.draining(snap),
 		}

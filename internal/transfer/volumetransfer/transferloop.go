@@ -41,6 +41,8 @@ type Config struct {
 	IDs    cluster.IDs
 	Logger *slog.Logger
 	Now    func() time.Time
+	// Measured adds the measured memory to a snapshot, so that a drain prefers nodes with room. It may be nil.
+	Measured func(*cluster.Snapshot) *cluster.Snapshot
 }
 
 // Carrier handles requests for transfers, and carries them out while Run runs. It may be used concurrently.

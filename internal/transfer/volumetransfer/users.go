@@ -182,6 +182,7 @@ func writers(snap *cluster.Snapshot, node string, volumes []string) (tasks []*cl
 func misfit(
 	snap *cluster.Snapshot, accounts *scheduler.Accounts, users []user, node string, now time.Time,
 ) (name, why string) {
+	defer accounts.IgnoreMemory()() // an estimate of memory ranks the nodes, but refuses no move
 	for _, u := range users {
 		t := *u.task
 		if !u.active {
