@@ -169,7 +169,8 @@ func (d *describer) ask(ctx context.Context) error {
 	d.once.Do(func() {
 		close(d.known)
 		d.log.Info("connected to the Docker Engine",
-			"version", info.ServerVersion, "hostname", info.Name, "cpus", info.NCPU, "memory", info.MemTotal)
+			"version", info.ServerVersion, "hostname", info.Name, "cpus", info.NCPU,
+			"memory", next.Resources.MemoryBytes)
 	})
 	return nil
 }
