@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -26,19 +25,19 @@ import (
 
 var smallBinary = flag.String("small.binary", "", "the path of another miniswarm for the tests on small hosts")
 
-// answerLimit ends a command that hangs. On an idle machine, the slowest takes less than 2 s.
+// answerLimit only ends a command that hangs.
 const answerLimit = 20 * time.Second
 
-// smallCluster is a manager and two workers with 1 GiB and a cloud's disk each. It fails the test if the
+// smallCluster is a manager and two workers with 1 GiB, half a core and a cloud's disk each. It fails the test if the
 // manager stops answering, or if a node goes Down by itself.
 type smallCluster struct {
 	*testCluster
 	frozen atomic.Value // the host that may be Down
 }
 
-func startSmallCluster(t *testing.T, name string, cpus float64, programs ...string) *smallCluster {
+func startSmallCluster(t *testing.T, name string, programs ...string) *smallCluster {
 	return &smallCluster{testCluster: soleCluster(t, name, lab.Options{
-		Cluster: true, MiniswarmBinary: *smallBinary, Memory: 1 << 30, HostCPUs: cpus,
+		Cluster: true, MiniswarmBinary: *smallBinary, Memory: 1 << 30, HostCPUs: 0.5,
 		DiskMiB: 4 << 10, EngineOnDisk: true, DiskSpeed: lab.CloudDisk(),
 	}, programs...)}
 }
@@ -152,7 +151,7 @@ func startUsers(t *testing.T, users int, targets []string) (next func(phase stri
 
 // An overload only slows a small cluster. To see an earlier release fail, pass its binary with -small.binary.
 func TestOverloadOfSmallCluster(t *testing.T) {
-	c := startSmallCluster(t, "overload", 0.5)
+	c := startSmallCluster(t, "overload")
 	ctx, python := t.Context(), c.Registry()+"/python:3.13-slim"
 	c.pushStandIns(t, "python:3.13-slim")
 	must(t, c.Preload(ctx, python))
@@ -220,9 +219,7 @@ func TestOverloadOfSmallCluster(t *testing.T) {
 
 // No estimate foresees replicas that grow after their start. The kernel kills them, and nothing else.
 func TestReplicasExhaustTheMemory(t *testing.T) {
-	// A CPU quota would not imitate a slow machine here: reclaiming memory overdraws it in the kernel, and the whole
-	// host then stands still until it has paid that back. With all cores, only the equal weights remain.
-	c := startSmallCluster(t, "exhaust", float64(runtime.NumCPU()), "witness")
+	c := startSmallCluster(t, "exhaust", "witness")
 	c.watch(t)
 	c.typed(t, "service create --detach --name leak --replicas 15 --restart-delay 1s --env LATE=20s",
 		c.witness+":1", "leak", "250")
