@@ -125,14 +125,13 @@ func (a *Accounts) lastResort(d *requirements) (best *node) {
 }
 
 func memoryDetail(d *requirements, nd *node, passed bool) string {
-	const departure = " (Swarm has no such filter)"
 	switch room := nd.room(d.memory); {
 	case passed && room < d.need:
-		return "a service's first replica starts even without room" + departure
+		return "a service's first replica starts even without room"
 	case d.need == cluster.Unmeasured:
 		return statuscode.Unmeasured.Text()
 	default:
-		return fmt.Sprintf("needs about %s of memory, room for %s", mebibytes(d.need), mebibytes(room)) + departure
+		return fmt.Sprintf("needs about %s of memory, room for %s", mebibytes(d.need), mebibytes(room))
 	}
 }
 

@@ -75,7 +75,7 @@ func TestSandboxShowsTheMemoryFilter(t *testing.T) {
 		}
 	}
 	expectEqual(t, "why replicas wait", waiting,
-		[]string{"needs about 3 GiB of memory, room for 2 GiB (Swarm has no such filter)"})
+		[]string{"needs about 3 GiB of memory, room for 2 GiB"})
 	expectRestored(t, src)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/manager/engineapi"
+	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // localAPI implements the part of engineapi.Local that the clients of a simulation use. The rest is nil.
@@ -60,6 +61,10 @@ func (c controlAPI) Watch() (*cluster.Snapshot, <-chan []cluster.Event, func()) 
 
 func (c controlAPI) Dial(ctx context.Context, nodeID string) (net.Conn, error) {
 	return c.p.manager.Dial(ctx, nodeID)
+}
+
+func (c controlAPI) Decisions(taskID string) []orchestrator.Decision {
+	return c.p.manager.Decisions(taskID)
 }
 
 func (c controlAPI) TaskLogs(

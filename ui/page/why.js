@@ -31,6 +31,8 @@ export function whyView(details) {
         others.map(text => h('p', {}, sentence(text))))),
     h('h3', {}, '1. Filters exclude nodes'),
     filterCounts(details),
+    details.candidates?.some(node => node.filters.some(({ filter }) => filter === 'memory')) &&
+      h('p.dim', {}, 'The filter "memory" counts what replicas are measured to use. Swarm has no such filter.'),
     h('h3', {}, '2. The rest are ranked', placedAt >= 0 && ', with the values at that time'),
     details.walk && walkView(details.walk, details.moreWalk),
     details.nodes > 12 && input({
