@@ -22,6 +22,7 @@ var tools = []struct{ name, pkg string }{
 	{"nft", "nftables"},
 	{"ip", "iproute2"},
 	{"nsenter", "util-linux"},
+	{"setpriv", "util-linux"},
 	{"setsid", "util-linux"},
 	{"mount", "mount"},
 	{"mkfs.ext4", "e2fsprogs"},

@@ -95,6 +95,10 @@ func (l *Lab) inUnit(h hostRecord, u unit, argv []string) []string {
 	if !l.opts.small() {
 		return argv
 	}
+	if u == daemonUnit {
+		// Where it may, the daemon lowers its own score, which would undo oomShift for it and for its proxies.
+		argv = append([]string{"setpriv", "--bounding-set=-sys_resource", "--inh-caps=-sys_resource", "--"}, argv...)
+	}
 	// The score cannot go below the one that a service manager has given to the lab's caller.
 	const script = `echo "$1" 2>/dev/null >/proc/self/oom_score_adj; shift
 		while [ "$1" != -- ]; do echo 0 >"$1" || exit; shift; done; shift; exec "$@"`

@@ -34,6 +34,7 @@ func run(args []string) error {
 	fs := flag.NewFlagSet(verb, flag.ContinueOnError)
 	switch verb {
 	case "daemon":
+		_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-500"), 0) // like miniswarm, if it has the capability
 		return daemon(fs, args)
 	case "init":
 		addr := fs.String("advertise-addr", "", "")
