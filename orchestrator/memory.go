@@ -2,6 +2,7 @@ package orchestrator
 
 import (
 	"slices"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -14,6 +15,10 @@ import (
 // This file has what the orchestrator adds to the scheduler's memory filter: it tries waiting tasks again, and lets an
 // update go on that only its old replicas can make room for.
 
+// turnTimeout is how long an update waits for the spare memory that a starting task of another service has. That task
+// may hang, or wait for this very update.
+const turnTimeout = time.Minute
+
 // WaitsForMemory reports whether the last pass has left tasks pending that other measurements could let start.
 func (p *Planner) WaitsForMemory() bool { return len(p.lackMemory) > 0 }
 
@@ -21,6 +26,7 @@ func (p *Planner) WaitsForMemory() bool { return len(p.lackMemory) > 0 }
 func (x *pass) retryForMemory() {
 	for s := range x.lackMemory {
 		x.tx.retryPending(s)
+		x.tx.groupOf(s).lackedMemory = true
 	}
 	clear(x.lackMemory)
 }
@@ -65,6 +71,24 @@ func (pc *placer) waitForMemory(s *service, t *cluster.Task, explanation string,
 // awaitsMeasurement reports whether t gets a node, or a lasting reason to wait, once a new leader has its samples.
 func awaitsMeasurement(t *cluster.Task) bool { return statuscode.CauseOf(t) == cluster.CauseUnmeasured }
 
+// formerNode returns the node on which t may start without room, "" if there is none. A task that replaces one that
+// has just ended or is stopping is no further replica, and neither is one that returns to its data. That does not hold
+// if the node has killed the other task for lack of memory.
+func (pc *placer) formerNode(s *service, t *cluster.Task, v volumeplace.Destination) string {
+	old := pc.tx.task(t.Replaces)
+	if old == nil || old.Wanted() || pc.tx.snap.Memory().Need(t) == 0 {
+		return ""
+	}
+	followsAtOnce := t.CreatedAt.IsZero()
+	if !followsAtOnce && v.Node != old.NodeID || statuscode.CauseOf(old) == cluster.CauseNodeMemory {
+		return ""
+	}
+	if pc.fits(s, t, v) {
+		return ""
+	}
+	return old.NodeID
+}
+
 // inPlaceOf calls book as if old had stopped, and leaves old out of the scheduler's accounts.
 func (pc *placer) inPlaceOf(old *cluster.Task, book func()) {
 	pc.tx.accounts.SetTask(old, nil)
@@ -76,7 +100,8 @@ func (pc *placer) inPlaceOf(old *cluster.Task, book func()) {
 // for one task at a time, so that the other replicas serve.
 func (pc *placer) mustStopFirst(s *service, t, old *cluster.Task, v volumeplace.Destination) (must bool) {
 	need := pc.tx.snap.Memory().Need(t)
-	if need == 0 || need == cluster.Unmeasured || !pc.tx.outdated(s, old) || !old.Running() {
+	isFirstAttempt := t.Replaces == old.ID // no replica stops for a version that has failed already
+	if need == 0 || need == cluster.Unmeasured || !isFirstAttempt || !pc.tx.outdated(s, old) || !old.Running() {
 		return false
 	}
 	if pc.fits(s, t, v) || !pc.lacksOnlyMemory(s, t, v) || isReplacingReplica(pc.tx, s) {
@@ -98,14 +123,16 @@ func isReplacingReplica(tx *draft, own *service) bool {
 		return true
 	}
 	for _, s := range tx.services {
-		if !counts(s) || !s.updating() {
+		isOthersUpdate := counts(s) && s.updating()
+		if s != own && !isOthersUpdate {
 			continue
 		}
 		for t := range tx.snap.TasksOfService(s.id) {
 			if t = tx.planned(t); t == nil || t.Running() || !tx.mayBeRunning(t) {
 				continue
 			}
-			if !t.Wanted() || s.replacing.Has(tx.slotOf(s, t)) {
+			isAwaited := s == own || tx.now.Sub(t.CreatedAt) < turnTimeout
+			if !t.Wanted() || isAwaited && s.replacing.Has(tx.slotOf(s, t)) {
 				return true
 			}
 		}

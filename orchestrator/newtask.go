@@ -96,6 +96,8 @@ type taskGroup struct {
 	tasks []*cluster.Task
 	// retry is set when the pending tasks are to be scheduled too.
 	retry bool
+	// lackedMemory is set if the last pass has left some of them waiting for memory.
+	lackedMemory bool
 }
 
 // groupOf returns the service's group and creates it if needed.

@@ -38,12 +38,16 @@ type placer struct {
 
 // schedule schedules the groups of the draft, that of the oldest service first.
 func (pc *placer) schedule() {
-	for _, s := range membersTogether(slices.SortedFunc(maps.Keys(pc.tx.groups), byAge)) {
-		if s.obj == nil {
-			continue
-		}
-		if g := pc.tx.groups[s]; len(g.tasks) > 0 || g.retry {
-			pc.scheduleService(s, g)
+	services := membersTogether(slices.SortedFunc(maps.Keys(pc.tx.groups), byAge))
+	for _, lackedMemory := range []bool{false, true} { // they must not take the place of a replica that restarts
+		for _, s := range services {
+			g := pc.tx.groups[s]
+			if s.obj == nil || g.lackedMemory != lackedMemory {
+				continue
+			}
+			if len(g.tasks) > 0 || g.retry {
+				pc.scheduleService(s, g)
+			}
 		}
 	}
 }

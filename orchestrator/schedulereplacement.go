@@ -41,8 +41,9 @@ func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (other
 	avoids := func(t *cluster.Task) bool { return !s.mode.perNode() && len(nodesToAvoid(pc.tx, s, t)) > 0 }
 	isBound := s.inGroup() || volumeplace.HasVolumes(tasks[0]) || len(nodesOfMembers(pc.tx, s)) > 0
 	isBound = isBound || restrictsNodes(volumeplace.Destination{}.WithSources(pc.tx.snap, s.obj, tasks[0]))
+	keepsPlace := func(t *cluster.Task) bool { return pc.formerNode(s, t, volumeplace.Destination{}) != "" }
 	hasPast := func(t *cluster.Task) bool {
-		return avoids(t) || holderFor(pc.tx, s, t) != nil || nodeOfBindMounts(pc.tx, s, t) != ""
+		return avoids(t) || holderFor(pc.tx, s, t) != nil || nodeOfBindMounts(pc.tx, s, t) != "" || keepsPlace(t)
 	}
 	if len(s.handovers) == 0 && !isBound && !slices.ContainsFunc(tasks, hasPast) {
 		return tasks
@@ -57,6 +58,7 @@ func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (other
 			t = pc.stopFirst(s, t)
 		}
 		if old == nil || !waitsFor(t, old) {
+			defer pc.tx.accounts.Vacate(pc.formerNode(s, t, v))()
 			pc.scheduleOne(s, t, v, preferred, why)
 			return
 		}
@@ -83,7 +85,7 @@ func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (other
 		node, old := requiredNode(pc.tx, s, t), predecessor(pc.tx, s, t)
 		isPinnedReplacement := old != nil && node != ""
 		switch {
-		case byVolumes || avoids(t) || isPinnedReplacement:
+		case byVolumes || avoids(t) || isPinnedReplacement || keepsPlace(t):
 			schedule(t, v, v.Prefer, nil)
 		case old == nil:
 			others = append(others, t)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -397,5 +398,94 @@ func TestPlacementGroupFailsOverToTheNodeWithRoom(t *testing.T) {
 		}
 		p.play(fail(p.node("node3")))
 		p.want("web", c.waiting, c.running...)
+	}
+}
+
+// release gives a service another image, whose tasks behave in that way.
+func (p *played) release(service, image string, do Action, config swarm.UpdateConfig) {
+	p.play(func(w *World) error { return w.SetBehavior(Behavior{Image: image, Do: do}) })
+	p.edit(service, func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.ContainerSpec, s.UpdateConfig = &swarm.ContainerSpec{Image: image}, &config
+	})
+}
+
+func TestNextReleaseWaitsForTheMemoryOfAHungOne(t *testing.T) {
+	p, config := measured(t, 1, 1, 400), swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst, Parallelism: 1}
+	from := len(p.frames)
+	p.release("web", "v2", Hang, config)
+	p.play(func(w *World) error { // as the API does, it clears the status
+		s := *w.Snapshot().Service("web")
+		s.SpecVersion.Index, s.UpdateStatus = s.Version.Index, nil
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "v3"}
+		return w.Commit(cluster.UpdateOf(&s))
+	})
+	if u := p.Snapshot().Service("web").UpdateStatus; u.State != swarm.UpdateStateCompleted {
+		t.Errorf("the update is %s: %s", u.State, u.Message)
+	}
+	if fewestOf(p.frames[from:], "web") != 1 {
+		t.Error("the only replica stopped before its replacement ran")
+	}
+}
+
+func TestCorrectedReleaseGetsThePlaceOfAHungOne(t *testing.T) {
+	p, config := measured(t, 1, 2, 700), swarm.UpdateConfig{Parallelism: 1}
+	p.release("web", "v2", Hang, config)
+	p.want("web", 0, 1)
+	p.release("web", "v3", Obey, config)
+	p.want("web", 0, 2)
+}
+
+func failTask(t *cluster.Task, cause cluster.Cause) EventFunc {
+	return func(w *World) error {
+		return w.Commit(cluster.PatchTask(t.ID, cluster.TaskPatch{
+			Status:  &swarm.TaskStatus{State: swarm.TaskStateFailed, Timestamp: w.Now()},
+			Details: &cluster.StatusDetails{Cause: cause},
+		}))
+	}
+}
+
+func TestCrashedReplicaKeepsItsPlaceUnlessMemoryKilledIt(t *testing.T) {
+	for cause, running := range map[cluster.Cause]int{"": 2, cluster.CauseNodeMemory: 1} {
+		// The older service waits for any memory that becomes free.
+		p := newPlayed(t, scheduler.Spread, 4)
+		p.play(create("older", 1, 0, swarm.Placement{}))
+		p.play(create("web", 2, 0, swarm.Placement{}))
+		p.uses("web", 600)
+		p.uses("older", 100)
+		p.scale("older", 2)
+		p.play(failTask(slices.Collect(p.Snapshot().TasksOfService("web"))[0], cause))
+		p.want("web", 2-running, running)
+		p.want("older", running-1, 3-running)
+	}
+}
+
+func TestKilledReplacementWaitsQuietly(t *testing.T) {
+	p := measured(t, 1, 1, 400)
+	p.release("web", "v2", Hang, swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst, Parallelism: 1})
+	p.uses("web", 700)
+	for task := range p.Snapshot().Tasks() {
+		if !task.Running() {
+			p.Schedule(p.Now(), failTask(task, cluster.CauseNodeMemory))
+		}
+	}
+	steps := 0
+	for range p.Until(p.Now().Add(2 * time.Minute)) {
+		if steps++; steps > 500 {
+			t.Fatal("the passes do not end")
+		}
+	}
+	if fewestOf([]Frame{p.Frame()}, "web") == 0 {
+		t.Error("the old replica has stopped")
+	}
+}
+
+func TestHungUpdateOfAnotherServiceHoldsUpOnlyBriefly(t *testing.T) {
+	p, config := measured(t, 1, 1, 300), swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst, Parallelism: 1}
+	p.play(create("api", 1, 0, swarm.Placement{}))
+	p.uses("api", 300)
+	p.release("web", "v2", Hang, config)
+	p.release("api", "v3", Obey, config)
+	if u := p.Snapshot().Service("api").UpdateStatus; u.State != swarm.UpdateStateCompleted {
+		t.Errorf("the update is %s: %s", u.State, u.Message)
 	}
 }
