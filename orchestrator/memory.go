@@ -71,19 +71,27 @@ func (pc *placer) waitForMemory(s *service, t *cluster.Task, explanation string,
 // awaitsMeasurement reports whether t gets a node, or a lasting reason to wait, once a new leader has its samples.
 func awaitsMeasurement(t *cluster.Task) bool { return statuscode.CauseOf(t) == cluster.CauseUnmeasured }
 
-// formerNode returns the node on which t may start without room, "" if there is none. A task that replaces one that
-// has just ended or is stopping is no further replica, and neither is one that returns to its data. That does not hold
-// if the node has killed the other task for lack of memory.
+// formerNode returns the node on which t, which fits nowhere, may start all the same, "" if there is none. That is
+// where its replica was last, unless the node has killed this version for lack of memory. The place is still the
+// replica's if the other task has just ended or is stopping, or if its data is there. Otherwise it must nearly fit.
 func (pc *placer) formerNode(s *service, t *cluster.Task, v volumeplace.Destination) string {
-	old := pc.tx.task(t.Replaces)
-	if old == nil || old.Wanted() || pc.tx.snap.Memory().Need(t) == 0 {
+	need := pc.tx.snap.Memory().Need(t)
+	if need == 0 || t.Replaces == "" {
 		return ""
 	}
-	followsAtOnce := t.CreatedAt.IsZero()
-	if !followsAtOnce && v.Node != old.NodeID || statuscode.CauseOf(old) == cluster.CauseNodeMemory {
+	slot := pc.tx.plannedSlot(s, pc.tx.slotOf(s, t))
+	i := slices.IndexFunc(slot, func(o *cluster.Task) bool { return o.NodeID != "" && o.ID != t.ID })
+	if i < 0 || slot[i].Wanted() {
 		return ""
 	}
-	if pc.fits(s, t, v) {
+	old := slot[i]
+	wasKilled := statuscode.CauseOf(old) == cluster.CauseNodeMemory
+	if wasKilled && old.SpecVersion == t.SpecVersion {
+		return ""
+	}
+	followsAtOnce := t.CreatedAt.IsZero() && t.Replaces == old.ID
+	keepsPlace := !wasKilled && (followsAtOnce || v.Node == old.NodeID)
+	if !keepsPlace && !pc.tx.accounts.NearlyFits(need, old.NodeID) || pc.fits(s, t, v) {
 		return ""
 	}
 	return old.NodeID

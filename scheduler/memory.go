@@ -20,6 +20,9 @@ import (
 // maxRoomsShown limits the nodes that the explanation of a pending task names.
 const maxRoomsShown = 5
 
+// memorySlack is half of what the estimates keep free on a node. Engine and daemon grow by about that much in use.
+const memorySlack = 32 << 20
+
 // SetMemory observes the measurements that the snapshot carries. The snapshot must have the observed tasks, and nothing
 // may be booked. If the measurements have changed, its cost grows with the size of the cluster.
 func (a *Accounts) SetMemory(snap *cluster.Snapshot) {
@@ -70,12 +73,15 @@ func bookable(need int64) int64 {
 }
 
 // room returns the memory that the node has for further replicas.
-func (nd *node) room(m *cluster.Memory) int64 {
+func (nd *node) room(m *cluster.Memory) int64 { return max(0, nd.balance(m)) }
+
+// balance is room, but negative if the node is overfull.
+func (nd *node) balance(m *cluster.Memory) int64 {
 	all, measured := m.Nodes[nd.id]
 	if !measured {
 		all = cmp.Or(nd.mem, cluster.Unmeasured-1) // a node of unknown size excludes nothing
 	}
-	return max(0, all-nd.takenMem)
+	return all - nd.takenMem
 }
 
 func memoryCapacity(d *requirements, nd *node, _ int32) int64 {
@@ -109,6 +115,12 @@ func (a *Accounts) HasRoom(groups []Group, nodeID string) bool {
 	return need == 0 || nd != nil && need <= nd.room(a.memory)
 }
 
+// NearlyFits reports whether a node lacks at most a little of the room that a task needs.
+func (a *Accounts) NearlyFits(need int64, nodeID string) bool {
+	nd := a.byID[nodeID]
+	return nd != nil && need-memorySlack <= nd.balance(a.memory)
+}
+
 // lastResort returns the node with the most room if only memory keeps a task off all nodes, and nil otherwise.
 func (a *Accounts) lastResort(d *requirements) (best *node) {
 	for _, nd := range a.sorted() {
@@ -137,7 +149,7 @@ func memoryDetail(d *requirements, nd *node, passed bool) string {
 
 // withMemory adds the need, and the room of those nodes that only memory excludes, to the explanation of a task.
 func (d *requirements) withMemory(explanation string, nodes []*node) string {
-	if explanation == "" || d.need == 0 {
+	if d.need == 0 {
 		return explanation
 	}
 	lacking := slices.DeleteFunc(slices.Clone(nodes), func(nd *node) bool { return d.firstFailed(nd) != FilterMemory })

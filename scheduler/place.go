@@ -46,12 +46,11 @@ func (a *Accounts) Place(g Group, now time.Time) Result {
 		p.assignAll(g.Task, now)
 	}
 	res := Result{Placements: p.placements}
-	if p.left > 0 {
-		res.Explanation = p.explanation()
-	}
 	p.summarize(&res.Decision, g, now)
 	p.finish()
-	res.Explanation = p.withMemory(res.Explanation, a.sorted()) // the rooms count this group's tasks
+	if p.left > 0 {
+		res.Explanation = p.explanation() // the rooms count this group's tasks
+	}
 	res.Decision.Explanation = res.Explanation
 	return res
 }
@@ -159,8 +158,14 @@ func (p *groupPlacement) explanation() string {
 	if !p.passed { // as in Swarm, the nodes that failed from the start are named only if no node got a task
 		count = &p.rejected
 	}
+	if p.passed && count[FilterMemory] > 0 { // this text stays, so it must be about all nodes
+		count = &filterCounts{}
+		for _, nd := range p.a.sorted() {
+			count[p.firstFailed(nd)]++
+		}
+	}
 	if words := count.String(); words != "" {
-		return statuscode.NoSuitableNode.Text() + " (" + words + ")"
+		return p.withMemory(statuscode.NoSuitableNode.Text()+" ("+words+")", p.a.sorted())
 	}
 	return statuscode.NoSuitableNode.Text()
 }

@@ -155,7 +155,7 @@ func (a *Accounts) placeByScores(g Group, now time.Time) Result {
 	}
 	res := Result{Placements: p.placements}
 	if p.left > 0 {
-		res.Explanation = p.withMemory(p.explanation(), a.sorted())
+		res.Explanation = p.explanation()
 	}
 	d := &res.Decision
 	p.summarize(d, g, now)

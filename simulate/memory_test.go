@@ -489,3 +489,42 @@ func TestHungUpdateOfAnotherServiceHoldsUpOnlyBriefly(t *testing.T) {
 		t.Errorf("the update is %s: %s", u.State, u.Message)
 	}
 }
+
+func TestReplicaReturnsToANodeOnWhichItNearlyFits(t *testing.T) {
+	for use, running := range map[int64]int{520: 2, 540: 1} {
+		p := measured(t, 1, 2, use)
+		p.drain("node1")
+		p.play(func(w *World) error {
+			return w.UpdateNodes(func(s *swarm.NodeSpec) { s.Availability = swarm.NodeAvailabilityActive }, p.node("node1"))
+		})
+		p.want("web", 2-running, running)
+		p.scale("web", 3)
+		p.want("web", 3-running, running)
+	}
+}
+
+func TestRollbackRestoresAReplicaThatNearlyFits(t *testing.T) {
+	p, config := measured(t, 1, 2, 520), swarm.UpdateConfig{Parallelism: 1}
+	p.release("web", "large", Hang, config)
+	for task := range p.Snapshot().Tasks() {
+		if task.Live() && !task.Running() {
+			p.play(failTask(task, cluster.CauseNodeMemory))
+		}
+	}
+	p.want("web", 1, 1)
+	p.play(func(w *World) error {
+		s := *w.Snapshot().Service("web")
+		s.SpecVersion.Index, s.UpdateStatus = s.Version.Index, nil
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "web"}
+		return w.Commit(cluster.UpdateOf(&s))
+	})
+	p.want("web", 0, 2)
+}
+
+func TestReasonCountsAllNodesThatLackMemory(t *testing.T) {
+	p := measured(t, 3, 5, 400)
+	p.scale("web", 7) // only one node gets a task
+	if reason := p.want("web", 1, 2, 2, 2); !strings.Contains(reason, "insufficient memory on 3 nodes") {
+		t.Errorf("the reason is %q", reason)
+	}
+}

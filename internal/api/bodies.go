@@ -100,6 +100,8 @@ type ServiceWarning struct {
 	Message string
 	// Note is set if the state may be intended, so that a deployment need not repeat it.
 	Note bool `json:",omitempty"`
+	// Downtime is set if it explains why replicas were down, so that a failed command prints it too.
+	Downtime bool `json:",omitempty"`
 }
 
 // Summary is an explanation or a plan in words. The full responses have this field too.

@@ -31,6 +31,8 @@ func TestNodesStartOnlyWhatFits(t *testing.T) {
 	const stopsFirst = "because no node ha"
 	c.exits(t, 0, "service update --dry-run --force model", stopsFirst)
 	c.exits(t, 0, "service update --force model", stopsFirst)
+	c.exits(t, 1, "service update --args nonsense model", stopsFirst)
+	c.exits(t, 0, "service rollback model")
 	before := c.waitRunning(t, "model", 6)
 
 	// The new leader has no samples yet when it gets the command.

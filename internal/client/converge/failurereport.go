@@ -111,6 +111,7 @@ func (m *serviceMonitor) explain(ctx context.Context, w Waiter, id string, err e
 	if t.Status.Err != "" {
 		lines = append(lines, w.once(w.downtimeHint(svc, tasks)))
 	}
+	lines = append(lines, w.downtimeWarnings(ctx, svc)...)
 	lines = append(lines, w.once(m.taskHint(t)))
 	for step := range strings.SplitSeq(w.nextStep(svc, t, err), "\n") {
 		lines = append(lines, w.once(step))

@@ -32,7 +32,7 @@ var taskHints = []struct {
 		"--with-registry-auth."},
 	{statuscode.NoBindSource, "The path must exist on every node; a named volume needs no path."},
 	{statuscode.OverMemoryLimit, "Raise --limit-memory, or deploy.resources.limits.memory in a Compose file."},
-	{statuscode.NodeOutOfMemory, "To keep memory free for it, set --reserve-memory."},
+	{statuscode.NodeOutOfMemory, "Free memory on that node by scaling a service down, or add memory or a node."},
 	{statuscode.WaitsForVolume, "The replica starts as soon as that node can take it."},
 }
 

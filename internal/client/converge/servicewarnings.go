@@ -49,10 +49,26 @@ func (w Waiter) printWarnings(id string, response api.WarningsResponse, quiet bo
 		if isRepeated {
 			continue
 		}
-		nodes := plural.FirstFew(warning.Nodes, maxReasons)
-		line := fmt.Sprintf("Warning: service %s on %s: %s", w.ServiceName(id), nodes, warning.Message)
-		fmt.Fprintln(w.Err, screen.WithoutControls(line))
+		fmt.Fprintln(w.Err, w.warningLine(id, warning))
 	}
+}
+
+func (w Waiter) warningLine(id string, warning api.ServiceWarning) string {
+	nodes := plural.FirstFew(warning.Nodes, maxReasons)
+	return screen.WithoutControls(fmt.Sprintf("Warning: service %s on %s: %s", w.ServiceName(id), nodes, warning.Message))
+}
+
+// downtimeWarnings says why a failed start-first update has stopped old replicas all the same.
+func (w Waiter) downtimeWarnings(ctx context.Context, svc swarm.Service) (lines []string) {
+	if c := svc.Spec.UpdateConfig; svc.UpdateStatus == nil || c == nil || c.Order != swarm.UpdateOrderStartFirst {
+		return nil
+	}
+	for _, warning := range w.nodeWarnings(ctx, svc.ID).Warnings {
+		if warning.Downtime {
+			lines = append(lines, w.warningLine(svc.ID, warning))
+		}
+	}
+	return lines
 }
 
 // ClosedPorts returns the published ports that do not respond, by service ID.

@@ -69,7 +69,7 @@ func killed(tasks int) usage.Verdict {
 func nodesLackMemory(names []string) usage.Verdict {
 	return usage.Verdict{
 		Code: Memory, Futile: true, Text: "out of memory, or nearly so, on " + plural.FirstFew(names, 3),
-		Advice: "more replicas there will not help: scale down, or add machines or memory",
+		Advice: "scale down, or add machines or memory",
 	}
 }
 

@@ -122,7 +122,7 @@ func ForService(
 		if t.Running() {
 			running++
 		}
-		if svc.UpdateStatus != nil && t.Running() && options.StoppedFirst != nil && options.StoppedFirst(t.ID) {
+		if isOfUpdate(svc, t) && options.StoppedFirst != nil && options.StoppedFirst(t.ID) {
 			nodes[stoppedFirstWarning] = append(nodes[stoppedFirstWarning], nodename.In(snap, t.NodeID))
 		}
 		if svc.UpdateStatus != nil && t.Running() && options.Unchecked(t.ID) &&
@@ -133,7 +133,9 @@ func ForService(
 	warnings := []api.ServiceWarning{}
 	for _, m := range slices.Sorted(maps.Keys(nodes)) {
 		slices.Sort(nodes[m])
-		warnings = append(warnings, api.ServiceWarning{Nodes: slices.Compact(nodes[m]), Message: m, Note: isNote[m]})
+		warnings = append(warnings, api.ServiceWarning{
+			Nodes: slices.Compact(nodes[m]), Message: m, Note: isNote[m], Downtime: m == stoppedFirstWarning,
+		})
 	}
 	closed := closedPorts(svc.Endpoint.Ports, running, reports)
 	var setAside []api.SetAside
@@ -141,6 +143,12 @@ func ForService(
 		setAside = append(setAside, r.SetAside...)
 	}
 	return api.WarningsResponse{Warnings: warnings, URLs: domain.URLs(domains), Closed: closed, SetAside: setAside}
+}
+
+// isOfUpdate reports whether the service's last update has created the task.
+func isOfUpdate(svc *cluster.Service, t *cluster.Task) bool {
+	u := svc.UpdateStatus
+	return u != nil && u.StartedAt != nil && !t.CreatedAt.Before(*u.StartedAt)
 }
 
 // closedPorts returns the ports on which no running replica listens, or that other programs hold on all nodes.
