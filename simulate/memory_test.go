@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -370,6 +371,41 @@ func TestReservationWaitsForNoMeasurement(t *testing.T) {
 	p.want("web", 0, 3)
 }
 
+// createGroup creates a placement group with one replica of db and two of web.
+func createGroup(w *World) error {
+	var changes []cluster.Change
+	for i, name := range []string{"db", "web"} {
+		s := &cluster.Service{}
+		s.ID, s.Spec.Name = name, name
+		s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(i + 1))}
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: name}
+		s.Spec.Labels = map[string]string{cluster.LabelPlacementGroup: `{"name":"g"}`, stacklabel.Key: "s"}
+		changes = append(changes, cluster.CreateOf(s))
+	}
+	return w.Commit(changes...)
+}
+
+// The data of its replicas is there.
+func TestCrashedPlacementGroupStaysOnItsFullNode(t *testing.T) {
+	p := newPlayed(t, scheduler.Spread, 4, 4)
+	p.play(createGroup)
+	p.play(create("other", 1, 0, swarm.Placement{Constraints: []string{"node.hostname==node1"}}))
+	p.uses("other", 900)
+	p.uses("web", 400)
+	p.play(func(w *World) error {
+		for task := range w.Snapshot().Tasks() {
+			if task.ServiceID != "other" {
+				if err := failTask(task, "")(w); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+	p.want("db", 0, 1, 0)
+	p.want("web", 0, 2, 0)
+}
+
 func TestPlacementGroupFailsOverToTheNodeWithRoom(t *testing.T) {
 	for _, c := range []struct {
 		onNode2, waiting int
@@ -381,18 +417,7 @@ func TestPlacementGroupFailsOverToTheNodeWithRoom(t *testing.T) {
 		}
 		p.play(create("one", 1, 0, on("node1")))
 		p.play(create("three", 3, 0, on("node2")))
-		p.play(func(w *World) error {
-			var changes []cluster.Change
-			for i, name := range []string{"db", "web"} {
-				s := &cluster.Service{}
-				s.ID, s.Spec.Name = name, name
-				s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(i + 1))}
-				s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: name}
-				s.Spec.Labels = map[string]string{cluster.LabelPlacementGroup: `{"name":"g"}`, stacklabel.Key: "s"}
-				changes = append(changes, cluster.CreateOf(s))
-			}
-			return w.Commit(changes...)
-		})
+		p.play(createGroup)
 		for name, use := range map[string]int{"one": 900, "three": c.onNode2, "db": 50, "web": 400} {
 			p.uses(name, int64(use))
 		}
@@ -527,4 +552,49 @@ func TestReasonCountsAllNodesThatLackMemory(t *testing.T) {
 	if reason := p.want("web", 1, 2, 2, 2); !strings.Contains(reason, "insufficient memory on 3 nodes") {
 		t.Errorf("the reason is %q", reason)
 	}
+}
+
+func TestOnlyReplicaStartsWithItsVolumeOnAFullNode(t *testing.T) {
+	p := measured(t, 2, 1, 2000)
+	p.edit("web", func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+			Image: "web", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}},
+		}
+	})
+	p.scale("web", 0)
+	p.play(create("other", 1, 0, swarm.Placement{Constraints: []string{"node.hostname==node1"}}))
+	p.uses("other", 900)
+	p.scale("web", 1)
+	p.want("web", 0, 1, 0)
+}
+
+func TestNoReplicaStopsFirstBeforeItIsMeasured(t *testing.T) {
+	p := measured(t, 1, 1, 10)
+	p.play(func(w *World) error { w.MeasureMemory("web", cluster.Unmeasured); return nil })
+	from := len(p.frames)
+	p.release("web", "v2", Obey, swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst, Parallelism: 1})
+	p.want("web", 1, 1)
+	p.uses("web", 10)
+	if p.want("web", 0, 1); fewestOf(p.frames[from:], "web") != 1 {
+		t.Error("the only replica stopped before its replacement ran")
+	}
+}
+
+func TestStartFirstDrainStartsOnlyWhatFits(t *testing.T) {
+	p := measured(t, 3, 6, 400)
+	p.edit("web", startFirst)
+	p.drain("node3")
+	p.want("web", 2, 2, 2, 0)
+}
+
+func TestMeasuredTaskTakesWhatItUses(t *testing.T) {
+	p := measured(t, 1, 1, 400)
+	p.play(func(w *World) error {
+		m := *w.Snapshot().Memory()
+		m.Tasks = map[string]int64{slices.Collect(w.Snapshot().Tasks())[0].ID: 100 * mib}
+		w.state.SetMemory(&m)
+		return nil
+	})
+	p.scale("web", 4)
+	p.want("web", 1, 3)
 }

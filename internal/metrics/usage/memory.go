@@ -74,8 +74,12 @@ func (h *History) Memory(snap *cluster.Snapshot, now time.Time) *cluster.Memory 
 		all := int64(report.room.Or(0)) - nodeReserve
 		for _, sample := range report.tasks {
 			all += sample.used // a task that has ended since leaves room
-			m.Tasks[sample.id] = sample.used
-			if t := snap.Task(sample.id); t != nil && isStarting(t, now) && m.Need(t) != cluster.Unmeasured {
+			t := snap.Task(sample.id)
+			if t == nil || t.NodeID != n.ID {
+				continue
+			}
+			m.Tasks[t.ID] = sample.used
+			if isStarting(t, now) && m.Need(t) != cluster.Unmeasured {
 				m.Tasks[t.ID] = max(sample.used, m.Need(t))
 			}
 		}

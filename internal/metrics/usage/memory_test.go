@@ -186,3 +186,14 @@ func TestJobsHaveNoNeed(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeReportsOnlyItsOwnTasks(t *testing.T) {
+	c := newMemoryCluster()
+	c.now = c.now.Add(time.Hour)
+	c.report(measuredReplica{time.Hour, 150})
+	little := Replica{Memory: Known(1)}
+	c.Add(c.snap, c.now, "n2", Report{Tasks: []TaskSample{{"t0", little}, {"removed", little}}})
+	if m := c.Memory(c.snap, c.now); c.need() != 150 || len(m.Tasks) != 1 || m.Tasks["t0"] != 150<<20 {
+		t.Errorf("another node has changed the estimates to %+v", m)
+	}
+}
