@@ -197,3 +197,13 @@ func TestNodeReportsOnlyItsOwnTasks(t *testing.T) {
 		t.Errorf("another node has changed the estimates to %+v", m)
 	}
 }
+
+// The replacements of a dead leader's replicas must not wait for its report.
+func TestNewLeaderWaitsForNoNodeThatIsDown(t *testing.T) {
+	c := newMemoryCluster()
+	c.report(measuredReplica{time.Hour, 150})
+	c.snap.Node("n2").Status.State = swarm.NodeStateDown
+	if c.need() != 150 {
+		t.Errorf("the need is %d", c.need())
+	}
+}
