@@ -177,3 +177,17 @@ func TestElectionsAreQuickAgainOnFastDisks(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyElectionsSinceTheLastLeaderCount(t *testing.T) {
+	l := &loop{s: &Store{}}
+	for _, step := range []struct {
+		role role
+		want int
+	}{{role{term: 1}, 1}, {role{term: 2}, 2}, {role{term: 2, leader: 7}, 0}, {role{term: 2}, 0}, {role{term: 3}, 1}} {
+		was := l.role
+		l.role = step.role
+		if l.countElections(was); l.elections != step.want {
+			t.Errorf("as %+v, %d elections count, want %d", step.role, l.elections, step.want)
+		}
+	}
+}
