@@ -33,9 +33,15 @@ func upgrade(t *testing.T) {
 
 func restartDaemons(t *testing.T) {
 	withoutDisruption(t, func() {
+		awaitManagers(t)
 		for _, m := range machines {
-			awaitManagers(t)
 			m.run(t, "systemctl restart miniswarm")
+			// Until the new daemon is back, new connections avoid its replicas, and it has not applied its rules.
+			eventually(t, func() error {
+				_, err := m.try("miniswarm node ls", nil)
+				return err
+			})
+			awaitManagers(t)
 		}
 		onAll(t, checkDockerUser)
 	})
