@@ -20,7 +20,6 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	await "github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -266,15 +265,17 @@ func (s *system) createOf(
 
 // scale asks for another number of replicas.
 func (s *system) scale(ctx context.Context, via lab.Host, name string, replicas uint64) error {
-	return await.Update(ctx, func() error { // the leader may be writing the status of an update
-		var service swarm.Service
-		if err := s.call(ctx, via, http.MethodGet, "/services/"+name, nil, &service); err != nil {
-			return err
-		}
-		service.Spec.Mode.Replicated.Replicas = &replicas
-		return s.call(ctx, via, http.MethodPost, fmt.Sprintf("/services/%s/update?version=%d", service.ID,
-			service.Version.Index), service.Spec, nil)
-	})
+	var service swarm.Service
+	if err := s.call(ctx, via, http.MethodGet, "/services/"+name, nil, &service); err != nil {
+		return err
+	}
+	service.Spec.Mode.Replicated.Replicas = &replicas
+	err := s.call(ctx, via, http.MethodPost, fmt.Sprintf("/services/%s/update?version=%d", service.ID,
+		service.Version.Index), service.Spec, nil)
+	if err != nil && strings.Contains(err.Error(), "update out of sequence") { // Docker Swarm gives it no code
+		return s.scale(ctx, via, name, replicas) // the leader has written the status of an update meanwhile
+	}
+	return err
 }
 
 func (s *system) remove(ctx context.Context, name string) error {
