@@ -48,19 +48,31 @@ func (c *smallCluster) watch(t *testing.T) {
 	ctx := t.Context()
 	var watchers sync.WaitGroup
 	t.Cleanup(watchers.Wait)
-	watchers.Go(func() {
-		var slowest time.Duration
-		for retry.Sleep(ctx, time.Second) {
-			began := time.Now()
-			once, cancel := context.WithTimeout(ctx, answerLimit)
-			_, err := c.Output(once, "vm1", c.binary, "service", "ls")
-			cancel()
-			if slowest = max(slowest, time.Since(began)); err != nil && ctx.Err() == nil {
-				t.Errorf("'service ls' has not answered: %v", err)
+	// A command on the manager must also get memory and CPU time to start. A request from outside needs only the daemon.
+	for what, ask := range map[string]func(context.Context) error{
+		"'service ls' on the manager": func(ctx context.Context) error {
+			_, err := c.Output(ctx, "vm1", c.binary, "service", "ls")
+			return err
+		},
+		"request from outside": func(ctx context.Context) error {
+			_, err := c.swarm("vm1").ServiceList(ctx, swarm.ServiceListOptions{Status: true})
+			return err
+		},
+	} {
+		watchers.Go(func() {
+			var slowest time.Duration
+			for retry.Sleep(ctx, time.Second) {
+				began := time.Now()
+				once, cancel := context.WithTimeout(ctx, answerLimit)
+				err := ask(once)
+				cancel()
+				if slowest = max(slowest, time.Since(began)); err != nil && ctx.Err() == nil {
+					t.Errorf("a %s has failed: %v", what, err)
+				}
 			}
-		}
-		t.Logf("the slowest 'service ls' took %.1f s", slowest.Seconds())
-	})
+			t.Logf("the slowest %s took %.1f s", what, slowest.Seconds())
+		})
+	}
 	ofNodes := events.ListOptions{Filters: filters.NewArgs(filters.Arg("type", "node"))}
 	changes, failed := c.swarm("vm1").Events(ctx, ofNodes)
 	watchers.Go(func() {
