@@ -334,6 +334,7 @@ func mayOutlastDrain(tx *draft, t *cluster.Task) bool {
 }
 
 // isComingUp reports whether t has a node and is on its way to RUNNING: it is neither held back nor about to stop.
+// A task that only waits for a new leader's samples counts too.
 func isComingUp(tx *draft, t *cluster.Task) bool {
 	if awaitsMeasurement(t) {
 		return true

@@ -91,7 +91,8 @@ func (pc *placer) formerNode(s *service, t *cluster.Task, v volumeplace.Destinat
 	}
 	followsAtOnce := t.CreatedAt.IsZero() && t.Replaces == old.ID
 	keepsPlace := !wasKilled && (followsAtOnce || v.Node == old.NodeID)
-	if !keepsPlace && !pc.tx.accounts.NearlyFits(need, old.NodeID) || pc.fits(s, t, v) {
+	mayReturn := keepsPlace || pc.tx.accounts.NearlyFits(need, old.NodeID)
+	if !mayReturn || pc.fits(s, t, v) {
 		return ""
 	}
 	return old.NodeID

@@ -192,7 +192,7 @@ func (b *budget) admit(r *http.Request, from *clientConn, timeout time.Duration)
 		return cost, true
 	}
 	// Waiting does not hold back a client of HTTP/2. It can send hundreds of requests, and fill the window with bodies.
-	if r.ProtoMajor == 1 || alone && body <= requestCost {
+	if isSmallAndAlone := alone && body <= requestCost; r.ProtoMajor == 1 || isSmallAndAlone {
 		ctx, cancel := context.WithTimeout(r.Context(), timeout)
 		defer cancel()
 		select {
