@@ -81,7 +81,9 @@ func damaged(err error) bool {
 }
 
 func open(path string) (*DB, error) {
-	b, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockTimeout})
+	// bbolt reads through a mapping. Without free memory, a fault there can last many seconds, and the next garbage
+	// collection stops all goroutines until it ends, also the heartbeats.
+	b, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockTimeout, Mlock: mayLockMemory()})
 	if err != nil {
 		if errors.Is(err, berrors.ErrTimeout) {
 			return nil, fmt.Errorf("cannot open %s: another daemon uses it; give each daemon its own --state-dir "+

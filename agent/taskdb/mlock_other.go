@@ -1,0 +1,5 @@
+//go:build !linux
+
+package taskdb
+
+func mayLockMemory() bool { return false }
