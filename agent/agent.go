@@ -260,6 +260,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	if cfg.VolumeCopies != nil {
 		a.copies = volumehost.New(docker.CopyEngine{Adapter: cfg.VolumeCopies}, cfg.StateDir, a.log)
+		a.copies.IsShared = isOnSharedFileSystem
 		a.copies.Filled, a.copies.RemoveContainer = a.inventory.Filled, a.logRetainer.Remove
 	}
 	a.watcher = docker.NewWatcher(cfg.Engine, cfg.NodeID, a.log)

@@ -26,7 +26,7 @@ type SavedBackup struct {
 	Took    time.Duration
 	Bytes   int64
 	Volumes int
-	// Lacks is as in [cluster.Backup].
+	// Lacks is set by a command from before 0.11, for an incomplete backup that it has kept. That is not recorded.
 	Lacks string `json:",omitempty"`
 }
 

@@ -18,7 +18,7 @@ type PathFacts struct {
 	// ID tells this file or directory from its copies.
 	ID    string `json:",omitempty"`
 	Bytes int64  `json:",omitempty"`
-	// Small is set if Bytes is the whole size, and backups may include that much unasked.
+	// Small is set if Bytes is the whole size. Before 0.11, backups left out other paths.
 	Small bool `json:",omitempty"`
 	// Digest is empty if the path is too large to compare.
 	Digest string `json:",omitempty"`

@@ -225,7 +225,7 @@ var (
 	})
 	BackupInclude = add(Setting{
 		Name: "backup-include", Scope: Service, Label: "miniswarm.backup.include", Type: List, When: NoFlag,
-		Help: "Host paths that 'backup --all' saves whatever their size or location, by host or container path",
+		Help: "Host paths that 'backup --all' saves whatever their location, by host or container path",
 	})
 	Store = add(Setting{
 		Name: "store", Scope: Service, Label: cluster.LabelStore, Type: Text, When: NoFlag,

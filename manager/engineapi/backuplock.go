@@ -25,17 +25,11 @@ func showLastBackup(c Manager, w http.ResponseWriter, r *http.Request) error {
 }
 
 func checkBackupRun(run api.BackupRun) error {
-	const longestHost, longestLacks = 255, 16 << 10
+	const longestHost = 255
 	if run.ID == "" || len(run.Host) > longestHost || strings.ContainsFunc(run.Host, unicode.IsControl) ||
 		run.Saved != nil && run.Saved.Took < 0 {
 		return apierror.BadRequest("the request needs an ID, a host name, and no negative time; " +
 			"use 'miniswarm backup --all'")
-	}
-	if run.Saved == nil {
-		return nil
-	}
-	if lacks := run.Saved.Lacks; len(lacks) > longestLacks || strings.ContainsFunc(lacks, unicode.IsControl) {
-		return apierror.BadRequest("what a backup lacks must be one line of at most %d bytes", longestLacks)
 	}
 	return nil
 }
@@ -60,7 +54,7 @@ func (b *backupLockAPI) end(c Manager, w http.ResponseWriter, r *http.Request, r
 		return err
 	}
 	defer b.turn.End(run)
-	if run.Saved != nil {
+	if run.Saved != nil && run.Saved.Lacks == "" {
 		_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 			if snap.Cluster() == nil {
 				return nil, errNoCluster

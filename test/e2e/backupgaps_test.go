@@ -42,9 +42,12 @@ func TestBackupSaysWhatItLacks(t *testing.T) {
 			--mount type=bind,src=$PWD,dst=/host own:1`, c.witness, leader))
 	for _, host := range followers {
 		expect(host, "cd $V/db/_data; head -c 30000000 /dev/urandom > large; touch before; ln -s /mnt/wal wal")
-		expect(host, "echo rows >/proc/$(docker inspect -f {{.State.Pid}} $(docker ps -qf name=db))/root/implicit/file")
+		expect(host, `cd /proc/$(docker inspect -f {{.State.Pid}} $(docker ps -qf name=db))/root
+			mkdir -p mnt/wal; echo rows >implicit/file; echo rows >mnt/wal/file`)
 	}
-	omitted := []string{"/implicit in service db", "/host in service db", "wal -> /mnt/wal"}
+	expect(a, "$B --to-command 'cat >lacking; touch retention' || echo exit $?; test ! -e retention",
+		"exit 1", "/implicit in service db", "/host in service db", "/mnt/wal in service db")
+	expect(a, "$M service update -q --backup-exclude /implicit,/host,/mnt/wal db")
 	expect(a, old+" backup --all --key-file key old; $C old", "can be restored")
 
 	// The leader loses power when one member is saved, and the program has stalled within the other.
@@ -64,7 +67,7 @@ func TestBackupSaysWhatItLacks(t *testing.T) {
 		t.Fatalf("%v\n%s", err, expect(a, "cat said"))
 	}
 	expect(a, "cat said; tar -tf retried | grep volumes/", "Retrying", a+"~retry/after", b+"~retry/after")
-	expect(a, "$C retried", append(omitted, "as of")...)
+	expect(a, "$C retried", "as of")
 	expect(a, old+" backup --check retried || echo exit $?", "newer version of miniswarm", "exit 1")
 	const lastCopy = `test "$(echo $(ls $V/%s/_data))" = 'after large wal'`
 	for _, host := range followers {
@@ -79,7 +82,9 @@ func TestBackupSaysWhatItLacks(t *testing.T) {
 	}
 	recorded := lastBackup()
 	expect(b, `rm $V/db/_data/large; fallocate -l $(($(df --output=avail -B1 $V | tail -1) * 2 / 3)) $V/db/_data/large`)
-	expect(a, "$B --max-pause 5m --to-command 'cat > skewed' || echo exit $?", "saved at different times", "exit 1")
+	const toSkewed = "$B --max-pause 5m --to-command 'cat > skewed; touch retention' "
+	expect(a, toSkewed+"|| echo exit $?; test ! -e retention", "saved at different times", "exit 1")
+	expect(a, toSkewed+"--keep-incomplete || echo exit $?", "saved at different times", "exit 1")
 	expect(a, "$C skewed || echo exit $?", "can be restored", b+" has no space", "exit 1")
 	if got := lastBackup(); got != recorded {
 		t.Errorf("the inconsistent backup was recorded: %s", got)
@@ -89,5 +94,5 @@ func TestBackupSaysWhatItLacks(t *testing.T) {
 	expect(a, "$M leave --force; docker ps -aq | xargs -r docker rm -f; docker volume rm db copy")
 	must(t, c.Fail(t.Context(), b))
 	expect(a, restore+"skewed --dry-run || echo exit $?", "Unsynced", "saved at different times", "exit 1")
-	expect(a, restore+"retried; "+fmt.Sprintf(lastCopy, "db"), omitted...)
+	expect(a, restore+"retried || echo exit $?; "+fmt.Sprintf(lastCopy, "db"), "Skipped", "exit 1")
 }

@@ -80,19 +80,18 @@ func TestUnmountedDataDisk(t *testing.T) {
 	s.sh("mount --bind device disk")
 	s.waitRunning(t, "app_db", 1)
 	s.exits(t, 0, "volume copy -q "+s.volume+" vm2")
-	s.exits(t, 0, "service update -d app_db --label-add miniswarm.backup.include=/data") // it could not be measured
 
 	s.stop()
 	s.sh("umount disk")
 	s.exits(t, 0, "service scale -d app_db=1")
 	s.waitForOutput(t, "vm1", "service ps --no-trunc -f desired-state=running app_db", absent)
-	s.exits(t, 0, s.backup+"1", "partial", absent)
+	s.exits(t, 1, s.backup+"1", "incomplete", absent)
 	s.exits(t, 1, "volume move "+s.volume+" vm2", absent)
 	s.exits(t, 1, "volume copy --force "+s.volume+" vm2", absent)
 	s.exits(t, 1, "volume export "+s.volume+" -o "+s.shared+"/tar", absent)
 	s.sh(regexp.MustCompile(`rm /[^']+`).FindString(s.exits(t, 0, "service ps --no-trunc app_db")))
 	s.waitRunning(t, "app_db", 1)
-	expectNone(t, s.exits(t, 0, s.backup+"2"), "partial")
+	s.exits(t, 0, s.backup+"2")
 }
 
 func TestLinkedHostPath(t *testing.T) {
@@ -133,7 +132,9 @@ func TestIncludedSystemPath(t *testing.T) {
 	s.exits(t, 0, s.deploy, "/data: host path /run/media/me/a, ", ", in backups")
 	name := hostdata.Name("app", "/run/media/me/a")
 	s.waitForOutput(t, "vm1", "volume ls", name)
-	expectNone(t, s.exits(t, 0, s.backup+"1", "/run/media/me/b of service", "miniswarm.backup.include"), "partial")
+	s.exits(t, 1, s.backup+"1", "to save /run/media/me/b", "miniswarm.backup.include", "miniswarm.backup.exclude: /other")
+	s.exits(t, 0, "service update -d app_db --backup-exclude /other")
+	s.exits(t, 0, s.backup+"1")
 	s.exits(t, 0, fmt.Sprintf("volume import copy vm1 --from-volume %s --from-backup %s/1 --key-file %[2]s/key",
 		name, s.shared))
 	expectParts(t, s.typed(t, "volume export copy -o -"), "first")

@@ -8,8 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// What replicas write through links, disks, subpaths and nested mounts is named as left out. After the printed advice,
-// it is back after a move and after a recovery. TestWrittenFilesComeBack generates many more layouts.
+// What replicas write through links, disks, subpaths and nested mounts is back after a move and after a recovery,
+// or the command fails and gives advice. TestWrittenFilesComeBack generates many more layouts.
 func TestMountLayouts(t *testing.T) {
 	c := ownCluster(t, "layouts", lab.Options{Nodes: 3})
 	dir := t.TempDir()
@@ -49,16 +49,26 @@ volumes: {files: {}}
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
 	c.waitAllReady(t)
 
-	const advice = "mount /etc/disk/db instead of /etc/app/data/db"
 	data, media := hostdata.Name("shop", "/etc/app/data"), hostdata.Name("shop", "/etc/media")
-	run("vm1", backUp+"partial", "is partial", "/db in service shop_db", advice,
-		"/media in service shop_media", "do not see the disk at /etc/media/thumbs")
-	run("vm1", "if $M volume move "+data+" vm2; then exit 1; fi", "would leave behind /db in service shop_db", advice)
-	run("vm1", "$M volume copy "+data+" vm2", "The copy lacks /db in service shop_db")
+	fails := func(command string) string { return "if " + command + "; then exit 1; fi" }
+	const hidden = "do not see the disk at /etc/media/thumbs"
+	expectNone(t, run("vm1", fails(backUp+"whole")+"; test ! -e whole", "/media in service shop_media", hidden),
+		"shop_db", "shop_app")
+	run("vm1", fails("$M volume copy "+media+" vm2"), "would leave behind /media in service shop_media", hidden)
+	run("vm1", "umount /etc/media/thumbs")
 
-	run("vm1", "umount /etc/media/thumbs; sed -i 's|./data/db:|/etc/disk/db:|' /etc/app/compose.yaml; "+deploy)
-	c.waitForOutput(t, "vm1", "volume ls", hostdata.Name("shop", "/etc/disk/db"))
-	expectNone(t, run("vm1", backUp+"whole"), "partial", "symbolic link")
+	// A link leads to the image, to another mount, and then to files in the container.
+	run("vm1", `cd $(root shop_app); ln -s /witness files/program; ln -s /data files/data; ln -s /space files/space
+		cd `+dir+"; "+backUp+"harmless; cd $(root shop_app); mkdir space; echo rows >space/file")
+	const linked = "link /files/space leads to files outside"
+	run("vm1", fails(backUp+"whole"), linked, "miniswarm.backup.exclude: /space")
+	run("vm1", fails("$M volume copy "+data+" vm2"), linked)
+	run("vm1", "$M service update -q --backup-exclude /space shop_app; $M volume copy -q "+data+" vm2")
+
+	// The database would go on with the files that it has mounted.
+	run("vm1", "mkdir /etc/disk/new; ln -sfn /etc/disk/new /etc/app/data/db; "+fails(backUp+"whole")+
+		"; ln -sfn /etc/disk/db /etc/app/data/db", "/db in service shop_db", "has changed since")
+	expectNone(t, run("vm1", backUp+"whole"), "Warning")
 	expectFiles := func(host string) {
 		t.Helper()
 		for _, name := range []string{"shop_app", "shop_db", "shop_media"} {

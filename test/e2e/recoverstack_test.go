@@ -50,18 +50,15 @@ func TestRecoverDataOutsideNamedVolumes(t *testing.T) {
 		$M service scale app_idle=0
 		$M service create -q --name plain --mount type=bind,src=/etc/plain,dst=/data ` + image)
 
-	partial := run(`$M backup --all --key-file key --to-command 'cat >partial'; $M backup --check --key-file key partial
-		$M info | grep Backup; $M doctor | grep -A3 backup`, "is partial", "without some data", "/data in service plain")
-	if strings.Contains(strings.ToLower(partial), "complete") {
-		t.Error("a partial backup is called complete")
-	}
+	run(`$M backup --all --key-file key first || echo exit $?; test ! -e first; $M info | grep Backup`,
+		"exit 1", "/data in service plain", "miniswarm.backup.exclude: /data", "Last Complete Backup: none")
 	run("$M service rm plain; $M backup --all --key-file key first; $M info | grep Backup", "Last Complete Backup")
 	must(t, c.Fail(t.Context(), host))
 
 	host, c.managers, c.workers = "vm2", []string{"vm2"}, nil
 	const restore = "$M recover --all --advertise-addr eth0 --key-file key --from "
-	run(restore+`partial --trial; test ! -e /etc/app; test ! -e /etc/created
-		$M leave --force; docker volume rm $(docker volume ls -q)`, "Partial", "-trial from vm1")
+	run(restore+`first.incomplete --trial || echo exit $?; test ! -e /etc/app; test ! -e /etc/created
+		$M leave --force; docker volume rm $(docker volume ls -q)`, "Missing", "exit 1", "-trial from vm1")
 	// recoverAfterRefusal follows the printed advice.
 	recoverAfterRefusal := func(backup string) {
 		t.Helper()

@@ -65,7 +65,7 @@ func TestThePrintedStepsBringEveryVolumeBack(t *testing.T) {
 	inject(t, c.Fail, "vm1")
 	inject(t, c.Fail, "vm2")
 
-	report := run("vm3", "miniswarm recover --all --advertise-addr eth0 --key-file key --from whole",
+	report := run("vm3", "fails miniswarm recover --all --advertise-addr eth0 --key-file key --from whole",
 		"some volumes need additional nodes",
 		"slots: a replica waits for its volume slots from "+second+";")
 	c.managers, c.workers = []string{"vm3"}, []string{"vm4"}

@@ -11,7 +11,7 @@ import (
 // format is the version that is written, and the highest that is read.
 const format = 3
 
-// ListsUnsaved reports whether the backup has [End.Unsaved]. Earlier formats have such data in LeftOut.
+// ListsUnsaved reports whether [End] names missing data outside named volumes. Earlier formats have it in LeftOut.
 func (i Index) ListsUnsaved() bool { return i.Format >= 3 }
 
 const (
@@ -66,7 +66,7 @@ type Volume struct {
 	Path, Target string `json:",omitempty"`
 }
 
-// IsNamed reports whether it is a named volume. A backup fails without one of those, but goes on without other data.
+// IsNamed reports whether it is a named volume.
 func (v Volume) IsNamed() bool { return v.Path == "" && v.Target == "" }
 
 // Contains reports whether other is at or below the host path of v, whatever their nodes are.
@@ -97,14 +97,14 @@ func (o Omission) String() string { return o.What + ": " + o.Why }
 
 // End is the last part of a backup.
 type End struct {
-	// Complete is false if something is Missing, Unsaved or Inconsistent. It and Checksums are set by [Writer.Close].
+	// Complete is false if something is Missing or Inconsistent. It and Checksums are set by [Writer.Close].
 	Complete bool
 	Missing  []Omission `json:",omitempty"`
-	// Unsaved is data outside named volumes that the backup lacks, although nobody has excluded it.
+	// Unsaved is only read. Before 0.11, missing data outside named volumes was here, and made a backup "partial".
 	Unsaved []Omission `json:",omitempty"`
 	// Inconsistent has the groups of volumes that should be from the same point in time, but are not.
 	Inconsistent []Omission `json:",omitempty"`
-	// LeftOut adds to [Index.LeftOut] what only the data shows: the targets of links that leave a volume.
+	// LeftOut is only read. Before 0.11, it added the links that leave a volume to [Index.LeftOut].
 	LeftOut []Omission `json:",omitempty"`
 	// Taken has the time of each volume's data, by its node's clock. The key is [Volume.Dir].
 	Taken map[string]time.Time `json:",omitempty"`

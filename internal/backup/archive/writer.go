@@ -40,8 +40,8 @@ type Writer struct {
 	sums map[string]string
 	err  error // of the destination
 
-	remaining int64         // bytes that the current entry still lacks
-	begun     []*volumeCopy // in order, without those that were discarded
+	remaining int64    // bytes that the current entry still lacks
+	begun     []Volume // in order, without those that were discarded
 }
 
 // NewWriter writes the index. key is the text of the recovery key or passphrase. plain leaves out the encryption.
@@ -81,7 +81,6 @@ func (w *Writer) Blob(b Blob, content io.Reader) error { return w.file(b.path(),
 // Volume writes one of the volumes of [Writer.Index]. It reads export, the archive of 'volume export', up to its
 // end mark, which the node sends only if the data is of one moment. Another archive may follow.
 func (w *Writer) Volume(v Volume, export io.Reader) error {
-	current := &volumeCopy{Volume: v}
 	for {
 		e, err := readEntry(export)
 		if err != nil {
@@ -90,8 +89,7 @@ func (w *Writer) Volume(v Volume, export io.Reader) error {
 		if e == nil {
 			break
 		}
-		current.recordLink(e, w.Index().Volumes)
-		if err := w.entry(current, e, export); err != nil {
+		if err := w.entry(v, e, export); err != nil {
 			return err
 		}
 	}
@@ -101,7 +99,7 @@ func (w *Writer) Volume(v Volume, export io.Reader) error {
 	return w.seal(v.Dir)
 }
 
-func (w *Writer) entry(v *volumeCopy, e *entry, export io.Reader) error {
+func (w *Writer) entry(v Volume, e *entry, export io.Reader) error {
 	if err := e.move("./", v.Dir); err != nil {
 		return err
 	}
@@ -129,7 +127,7 @@ func (w *Writer) Broken() bool { return w.open || w.err != nil }
 
 // Close writes the end. It does not close the destination.
 func (w *Writer) Close(end End) error {
-	end.Complete, end.Checksums = len(end.Missing)+len(end.Unsaved)+len(end.Inconsistent) == 0, w.sums
+	end.Complete, end.Checksums = len(end.Missing)+len(end.Inconsistent) == 0, w.sums
 	if err := w.json(endName, end); err != nil {
 		return err
 	}

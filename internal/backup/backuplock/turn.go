@@ -12,7 +12,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 const (
@@ -53,11 +52,6 @@ func Record(c *cluster.Cluster, host string, saved api.SavedBackup, now time.Tim
 	next := *c
 	next.LastBackup = cluster.Backup{
 		Taken: now.Add(-saved.Took).UTC(), Host: host, Bytes: saved.Bytes, Volumes: saved.Volumes,
-	}
-	if c.FeatureLevel >= cluster.FeatureAllData.Level {
-		next.LastBackup.Lacks = saved.Lacks
-	} else if saved.Lacks != "" {
-		next.LastBackup.Host += problems.LacksSeparator + saved.Lacks
 	}
 	return &cluster.Txn{Time: now, Changes: []cluster.Change{cluster.UpdateOf(&next)}}
 }

@@ -35,9 +35,9 @@ type Plan struct {
 	Blobs []archive.Blob
 	// Groups have the volumes, without labels and sizes. Those of a group must be from the same point in time.
 	Groups [][]archive.Volume
-	// LeftOut is not meant to be in the backup. Missing is, but cannot be found. Unsaved is as in [archive.End].
-	LeftOut, Missing, Unsaved []archive.Omission
-	Warnings                  []string
+	// LeftOut is not meant to be in the backup. Missing is, but cannot be saved.
+	LeftOut, Missing []archive.Omission
+	Warnings         []string
 	// Devices has the names that a service declares as a directory, disk or export. Only a node can tell whether that is
 	// so: its engine keeps a plain volume that had the name before.
 	Devices map[string]bool
@@ -73,10 +73,28 @@ func WhyGone(v archive.Volume) string {
 		"on purpose, run 'docker volume create %s' on %s", v.Name, v.Node)
 }
 
-// HowToExclude returns the advice for data at a host path or container path.
-func HowToExclude(path string) string {
-	return fmt.Sprintf("if it needs no backup, add '%s: %s' to the service's deploy.labels",
-		settings.BackupExclude.Label, path)
+// Lack returns the omission of a volume that should be saved, with the way to exclude it.
+func (p *Plan) Lack(v archive.Volume, why string) archive.Omission {
+	services := map[string][]string{} // by what they must exclude
+	for _, u := range p.uses[v.Name] {
+		item := u.exclusion()
+		isDecisive := u.host.Path == v.Path && !u.excluded()
+		if isDecisive && !slices.Contains(services[item], u.service.Spec.Name) {
+			services[item] = append(services[item], u.service.Spec.Name)
+		}
+	}
+	for _, item := range slices.Sorted(maps.Keys(services)) {
+		why += "; " + hostdata.HowToExclude(item, services[item]...)
+	}
+	if len(services) == 0 {
+		why += "; if it needs no backup, add --exclude-volume " + v.Name
+	}
+	return Omit(v, why)
+}
+
+// IsWritten reports whether a service can write to a volume.
+func (p *Plan) IsWritten(v archive.Volume) bool {
+	return slices.ContainsFunc(p.uses[v.Name], func(u use) bool { return !u.mount.ReadOnly })
 }
 
 // use is a service's mount of a volume.
@@ -145,22 +163,19 @@ func (p *Plan) decide(snap *cluster.Snapshot, place volumeplace.Place) (_ archiv
 	n, users := snap.Node(v.NodeID), p.uses[v.Name]
 	down := n != nil && n.Status.State == swarm.NodeStateDown
 	old, hint := volumeplace.UnrestoredOn(snap, place)
-	u, choice := decisiveUse(users)
+	u := decisiveUse(users)
 	v.Node, v.Path, v.Target = cmp.Or(old, v.Node), u.host.Path, u.replica.Target
 	o := Omit(v, "")
 	switch {
 	case slices.Contains(p.excluded, v.Name):
 		o.Why, o.Cache, p.Excludes = "excluded by --exclude-volume", true, true
-	case choice == hostdata.Excluded:
+	case areExcluded(users):
 		o.Why, o.Cache = "excluded by the label "+settings.BackupExclude.Label, true
 		p.lackNestedMounts(users)
-	case choice == hostdata.Undecided:
-		p.Unsaved = append(p.Unsaved, Omit(v, whyUndecided(u)))
-		return v, false
 	case cluster.CreatedFolder(u.mount) != "": // it is within listed host data, or addMount has named it
 		return v, false
 	case old != "":
-		p.Missing = append(p.Missing, Omit(v, "the recovery has not restored it; "+hint))
+		p.Missing = append(p.Missing, p.Lack(v, "the recovery has not restored it; "+hint))
 		return v, false
 	case p.Devices[v.Name] && (n == nil || down || !n.ReportsVolumes()):
 		o.Why = "its node is unreachable, and a service declares it as a directory, disk or export"
@@ -175,15 +190,20 @@ func (p *Plan) decide(snap *cluster.Snapshot, place volumeplace.Place) (_ archiv
 	return v, false
 }
 
-// decisiveUse returns the use that wants a volume saved most. For host data, only the services that list it count.
-func decisiveUse(users []use) (use, hostdata.Choice) {
+// decisiveUse returns a use that says what a volume is. For host data, only the services that list it count.
+func decisiveUse(users []use) use {
 	if len(users) == 0 {
-		return use{}, hostdata.Included
+		return use{}
 	}
-	u := slices.MaxFunc(users, func(a, b use) int {
-		return cmp.Or(cmp.Compare(a.host.Path, b.host.Path), cmp.Compare(a.choice(), b.choice()))
+	return slices.MaxFunc(users, func(a, b use) int { return cmp.Compare(a.host.Path, b.host.Path) })
+}
+
+// areExcluded reports whether a volume has users, and all that count exclude it.
+func areExcluded(users []use) bool {
+	hostPath := decisiveUse(users).host.Path
+	return len(users) > 0 && !slices.ContainsFunc(users, func(u use) bool {
+		return u.host.Path == hostPath && !u.excluded()
 	})
-	return u, u.choice()
 }
 
 // reportedEmpty does not trust earlier releases, which report a size of 0 for minutes after the first write.
@@ -213,7 +233,7 @@ func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, stores mem
 		uses = append(uses, u)
 		p.addMount(u)
 	}
-	unmatched := exclusions(s)
+	unmatched := hostdata.Exclusions(&s.Spec)
 	for _, u := range uses {
 		unmatched = slices.DeleteFunc(unmatched, u.matches)
 		for _, name := range u.names(snap) {
@@ -223,10 +243,14 @@ func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, stores mem
 		}
 	}
 	for _, text := range unmatched {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("Service %s has no volume or mount %q, which its label %s names.",
-			s.Spec.Name, text, settings.BackupExclude.Label))
+		p.Warnings = append(p.Warnings, unmatchedWarning(s, text))
 	}
 	return written
+}
+
+func unmatchedWarning(s *cluster.Service, exclusion string) string {
+	return fmt.Sprintf("Service %s has no volume or mount %q, which its label %s names.",
+		s.Spec.Name, exclusion, settings.BackupExclude.Label)
 }
 
 // addMount names a mount whose data is in no volume that can be saved.
@@ -239,6 +263,9 @@ func (p *Plan) addMount(u use) {
 	case p.facts.bindsData(m), cluster.CreatedFolder(m) != "":
 		p.lack(s, m.Target, fmt.Sprintf("no deployment has listed %s yet; deploy the service with "+
 			"'miniswarm stack deploy', and without a deploy key", cmp.Or(device(m), m.Source)))
+	case m.Type == mount.TypeBind && hostdata.IsOnMedia(m.Source) && !m.ReadOnly:
+		p.lack(s, m.Target, "to save "+m.Source+", name it in the label "+settings.BackupInclude.Label+
+			", and deploy the stack")
 	case m.Type == mount.TypeBind && hostdata.IsSystemPath(m.Source) && !hostdata.IsOnMedia(m.Source):
 		p.leaveOut(m.Source, "part of the host's system")
 	case m.Type == mount.TypeBind:
@@ -255,12 +282,13 @@ func (p *Plan) addMount(u use) {
 
 // lack records data at a container path that cannot be saved.
 func (p *Plan) lack(s *cluster.Service, target, why string) {
-	p.Unsaved = append(p.Unsaved, lacking(s, target, why))
+	p.Missing = append(p.Missing, lacking(s, target, why))
 }
 
 func lacking(s *cluster.Service, target, why string) archive.Omission {
 	return archive.Omission{
-		What: fmt.Sprintf("%s in service %s", target, s.Spec.Name), Why: why + "; " + HowToExclude(target),
+		What: fmt.Sprintf("%s in service %s", target, s.Spec.Name),
+		Why:  why + "; " + hostdata.HowToExclude(target, s.Spec.Name),
 	}
 }
 
@@ -300,9 +328,9 @@ func places(snap *cluster.Snapshot, written []volumeplace.Place) (all []volumepl
 // the volumes of which there is no trace.
 func (p *Plan) placesOfIdle(snap *cluster.Snapshot, known []volumeplace.Place) (lost []volumeplace.Place) {
 	for _, name := range slices.Sorted(maps.Keys(p.uses)) {
-		decisive, choice := decisiveUse(p.uses[name])
+		decisive := decisiveUse(p.uses[name])
 		isLocal := func(u use) bool { return volumeplace.IsLocal(u.mount) && u.replica.Name == "" && device(u.mount) == "" }
-		if p.Devices[name] || choice == hostdata.Excluded || !slices.ContainsFunc(p.uses[name], isLocal) {
+		if p.Devices[name] || areExcluded(p.uses[name]) || !slices.ContainsFunc(p.uses[name], isLocal) {
 			continue
 		}
 		// An import, or a job's next run, takes the place of what was lost. Another replica's volume does not,
@@ -325,9 +353,10 @@ func (p *Plan) placesOfIdle(snap *cluster.Snapshot, known []volumeplace.Place) (
 				lost = append(lost, place)
 			}
 		}
+		isCreated := func(u use) bool { return cluster.CreatedFolder(u.mount) != "" } // by the first task
 		switch {
 		case replaced, len(nodes) > 0:
-		case decisive.host.Path != "":
+		case decisive.host.Path != "" && !slices.ContainsFunc(p.uses[name], isCreated):
 			p.lack(decisive.service, decisive.host.Path, "no node reports it; start the service once")
 		default:
 			p.leaveOut("volume "+name, "no node reports it")
@@ -401,24 +430,22 @@ func (u use) names(snap *cluster.Snapshot) (names []string) {
 	return names
 }
 
-func exclusions(s *cluster.Service) []string {
-	list := strings.Split(settings.BackupExclude.Text(s.Spec.Labels), ",")
-	for i := range list {
-		list[i] = strings.TrimSpace(list[i])
+func (u use) excluded() bool {
+	if u.host.Path != "" {
+		return hostdata.IsExcluded(&u.service.Spec, u.host)
 	}
-	return slices.DeleteFunc(list, func(text string) bool { return text == "" })
+	return slices.ContainsFunc(hostdata.Exclusions(&u.service.Spec), u.matches)
 }
 
-func (u use) excluded() bool { return slices.ContainsFunc(exclusions(u.service), u.matches) }
-
-func (u use) choice() hostdata.Choice {
-	switch {
-	case u.host.Path != "":
-		return hostdata.BackupChoice(&u.service.Spec, u.host)
-	case u.excluded():
-		return hostdata.Excluded
+// exclusion returns what the service's label needs to exclude the volume. Host data may have several mounts.
+func (u use) exclusion() string {
+	var targets []string
+	for _, m := range u.service.Spec.TaskTemplate.ContainerSpec.Mounts {
+		if hostdata.Contains(u.host, m) {
+			targets = append(targets, m.Target)
+		}
 	}
-	return hostdata.Included
+	return cmp.Or(strings.Join(targets, ","), u.replica.Target, u.mount.Source)
 }
 
 // matches accepts the path in the container or on the host, the volume's name, and its name in the Compose file.

@@ -72,7 +72,7 @@ func TestAPlanFindsAllDataAndNamesTheRest(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := Of(state.Snapshot(), Facts{})
-	got := []string{fmt.Sprint(p.Blobs, p.Missing)}
+	got := []string{fmt.Sprint(p.Blobs)}
 	for _, group := range p.Groups {
 		text := group[0].Node + ":"
 		for _, v := range group {
@@ -80,11 +80,11 @@ func TestAPlanFindsAllDataAndNamesTheRest(t *testing.T) {
 		}
 		got = append(got, text)
 	}
-	for _, o := range append(p.LeftOut, p.Unsaved...) {
+	for _, o := range append(p.LeftOut, p.Missing...) {
 		got = append(got, o.What)
 	}
 	want := []string{
-		"[{sha256:1 3}] []", "a: logs", "b: logs", "removed: lost", "b: moved", "a: shared", "b: unreported",
+		"[{sha256:1 3}]", "a: logs", "b: logs", "removed: lost", "b: moved", "a: shared", "b: unreported",
 		"a: data wal x-dumps",
 		"image app:1", "/nfs in service web", "volume r1 on a", "volume shop_cache on a", "/in in service web",
 		`Service web has no volume or mount "shop_none", which its label miniswarm.backup.exclude names.`,

@@ -36,17 +36,3 @@ func (u use) isConfigFile() bool {
 	isHostConfig := u.host.File && replicadata.IsConfigFile(u.host.Path)
 	return u.replica.Config || isHostConfig
 }
-
-// Apart divides a group that cannot be saved together. Its named volumes are grouped as if there were no other data,
-// and each of the rest is alone.
-func (p *Plan) Apart(group []archive.Volume) [][]archive.Volume {
-	var named, others [][]archive.Volume
-	for _, v := range group {
-		if v.IsNamed() {
-			named = p.join(named, v)
-		} else {
-			others = append(others, []archive.Volume{v})
-		}
-	}
-	return append(named, others...)
-}

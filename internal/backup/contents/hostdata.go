@@ -2,7 +2,6 @@ package contents
 
 import (
 	"cmp"
-	"fmt"
 	"path"
 	"slices"
 
@@ -11,7 +10,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
-	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
@@ -59,11 +57,6 @@ func (f Facts) bindsData(m mount.Mount) bool {
 	return !isKnown
 }
 
-func whyUndecided(u use) string {
-	return fmt.Sprintf("it may be too large to back up; add '%s: %s' or '%s: %[2]s' to the deploy.labels of %[4]s",
-		settings.BackupInclude.Label, u.host.Path, settings.BackupExclude.Label, u.service.Spec.Name)
-}
-
 // lackNestedMounts records the writable mounts that are only left out because they lie within an excluded directory,
 // such as a database within a media library.
 func (p *Plan) lackNestedMounts(users []use) {
@@ -77,13 +70,14 @@ func (p *Plan) lackNestedMounts(users []use) {
 	}
 }
 
-// Uncopied returns the mounts whose files are not in a volume that is saved, although their sources are.
-func (p *Plan) Uncopied(v archive.Volume, directory volumecopy.DirectoryInfo) (all []archive.Omission) {
+// Uncopied returns the data that services reach through a volume, and that its node leaves out of an export.
+func (p *Plan) Uncopied(v archive.Volume, info volumecopy.Info) (all []archive.Omission) {
 	for _, u := range p.uses[v.Name] {
-		for _, m := range u.service.Spec.TaskTemplate.ContainerSpec.Mounts {
-			why := directory.WhyUncopied(m)
-			o := lacking(u.service, m.Target, "on "+v.Node+", "+why)
-			if why != "" && !(use{service: u.service, mount: m}).excluded() && !slices.Contains(all, o) {
+		for _, gap := range info.Gaps(&u.service.Spec) {
+			if gap.Exclusion != "" { // the label is right, even if it names no mount
+				mistaken := unmatchedWarning(u.service, gap.Exclusion)
+				p.Warnings = slices.DeleteFunc(p.Warnings, func(text string) bool { return text == mistaken })
+			} else if o := lacking(u.service, gap.Target, "on "+v.Node+", "+gap.Why); !slices.Contains(all, o) {
 				all = append(all, o)
 			}
 		}
@@ -108,9 +102,5 @@ func (p *Plan) withoutNested(volumes []archive.Volume) (outermost []archive.Volu
 		p.uses[outer] = append(p.uses[outer], p.uses[v.Name]...)
 		p.LeftOut = append(p.LeftOut, Omit(v, "its files are in volume "+outer))
 	}
-	p.Unsaved = slices.DeleteFunc(p.Unsaved, func(o archive.Omission) bool { // another stack may have included it
-		u, _ := decisiveUse(p.uses[o.Volume])
-		return find(archive.Volume{NodeID: o.NodeID, Path: u.host.Path}) >= 0
-	})
 	return outermost
 }

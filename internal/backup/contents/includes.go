@@ -32,6 +32,5 @@ func Includes(stack []*cluster.Service, s *cluster.Service, m mount.Mount) bool 
 			}
 		}
 	}
-	_, choice := decisiveUse(users)
-	return len(users) > 0 && choice == hostdata.Included
+	return len(users) > 0 && !areExcluded(users)
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
@@ -38,7 +37,7 @@ func outline(all objects, facts Facts) string {
 		}
 		texts = append(texts, strings.Join(names, "+"))
 	}
-	for _, o := range p.Unsaved {
+	for _, o := range p.Missing {
 		texts = append(texts, "lacks "+o.What)
 	}
 	for _, o := range p.LeftOut {
@@ -62,8 +61,6 @@ func TestHostDataInAPlan(t *testing.T) {
 	dir, inner := cluster.HostData{Volume: "dir", Path: "/srv/d"}, cluster.HostData{Volume: "a-in", Path: "/srv/d/in"}
 	large, static := dir, dir
 	large.Large, static.ReadOnly = true, true
-	included := with("t", "", large)
-	included.Spec.Labels[settings.BackupInclude.Label] = "/in"
 	facts := Facts{Nodes: []api.NodeSources{{Kinds: map[string]api.PathKind{"/nfs": api.PathOther}}}}
 	nested := mount.Mount{Type: mount.TypeBind, Source: "/srv/d/db", Target: "/db"}
 	down, earlier := node("a", "dir"), &cluster.Release{ID: "old", Services: []swarm.ServiceSpec{with("s", "", dir).Spec}}
@@ -79,15 +76,12 @@ func TestHostDataInAPlan(t *testing.T) {
 		"within excluded": {objects{a, with("s", "/in", dir, nested)}, "lacks /db in service s, excluded"},
 		"both excluded":   {objects{a, with("s", "/in,/db", dir, nested)}, "excluded"},
 		"unused and down": {objects{down, earlier}, ""},
-		"undecided":       {objects{a, with("s", "/in", large), with("t", "", large)}, "lacks volume dir on a at /srv/d"},
-		"included by one": {objects{a, with("s", "/srv/d", large), included}, "/srv/d@a"},
+		"large in 0.10":   {objects{a, with("s", "", large)}, "/srv/d@a"},
+		"excluded by one": {objects{a, with("s", "/srv/d", dir), with("t", "", dir)}, "/srv/d@a"},
+		"removable disk":  {objects{service("s", "", bind("/run/media/me/d"))}, "lacks /in in service s"},
 		"not registered":  {objects{with("s", "", dir)}, "lacks /srv/d in service s"},
 		"not listed":      {objects{service("s", "", bind("/srv/d"))}, "lacks /in in service s"},
 		"no data":         {objects{service("s", "", bind("/nfs"), bind("/var/run/docker.sock"))}, ""},
-		"included by another stack": {
-			objects{node("a", "dir", "all"), with("s", "", large), with("t", "", cluster.HostData{Volume: "all", Path: "/srv"})},
-			"/srv@a",
-		},
 		"of two stacks": {
 			objects{node("a", "a-in", "db", "dir"), with("s", "", dir), with("t", "", inner, volume("db"))}, "db@a+/srv/d@a",
 		},

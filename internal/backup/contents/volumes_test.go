@@ -100,9 +100,9 @@ func TestEveryOmittedVolumeIsReported(t *testing.T) {
 		{"another driver", objects{with("v{{.Task.Slot}}", mount.Driver{Name: "ceph"})}, nil,
 			"without /v{{.Task.Slot}} in service s"},
 		{"of one task", objects{with("v{{.Task.ID}}", mount.Driver{})}, nil, ""},
-		{"declared as a directory", objects{hostDir, up(1)}, nil, "save db, without /db in service s"},
+		{"declared as a directory", objects{hostDir, up(1)}, nil, "save db, missing /db in service s"},
 		{"a directory of a node that is down", objects{hostDir, down(1)}, nil,
-			"without /db in service s, without volume db on a"},
+			"without volume db on a, missing /db in service s"},
 		{"down, unused and empty", objects{down(0)}, nil, "without volume db on a"},
 		{"down and unused", objects{down(1)}, nil, "save db"},
 		{"down and empty", objects{db, down(0)}, nil, "save db"},
@@ -121,7 +121,7 @@ func TestEveryOmittedVolumeIsReported(t *testing.T) {
 		for _, v := range slices.Concat(p.Groups...) {
 			got = append(got, map[bool]string{false: "save ", true: "lost "}[p.Removed[v.NodeID]]+v.Name)
 		}
-		for _, o := range append(p.Unsaved, p.LeftOut...) {
+		for _, o := range p.LeftOut {
 			if !strings.HasPrefix(o.What, "image ") {
 				got = append(got, fmt.Sprint(map[bool]string{false: "without ", true: "cache "}[o.Cache], o.What))
 			}

@@ -16,13 +16,12 @@ import (
 
 // This file is for monitoring backups: it reports when the last full backup is overdue or lacks data.
 
-// LacksSeparator appends [cluster.Backup.Lacks] to the host's name in a cluster below [cluster.FeatureAllData]. A
-// nightly backup must not prevent a downgrade by using that field, and older versions show the text as it is.
-const LacksSeparator = "; it lacks "
+// lacksSeparator precedes [cluster.Backup.Lacks] in the host's name, in a record made below [cluster.FeatureAllData].
+const lacksSeparator = "; it lacks "
 
-// BackupLacks returns the data that a backup lacks, "" if it is complete.
+// BackupLacks returns the data that a backup lacks. Only releases before 0.11 recorded such backups.
 func BackupLacks(b cluster.Backup) string {
-	_, lacks, _ := strings.Cut(b.Host, LacksSeparator)
+	_, lacks, _ := strings.Cut(b.Host, lacksSeparator)
 	return cmp.Or(b.Lacks, lacks)
 }
 
@@ -35,7 +34,7 @@ func DescribeBackup(b cluster.Backup, now time.Time) string {
 	if wallclock.Future(b.Taken, now) {
 		age = "which is in the future"
 	}
-	host, _, _ := strings.Cut(b.Host, LacksSeparator)
+	host, _, _ := strings.Cut(b.Host, lacksSeparator)
 	text := fmt.Sprintf("%s, %s (%s with %s, saved by %s)", b.Taken.UTC().Format("2006-01-02 15:04 MST"),
 		age, bytesize.Text(b.Bytes), plural.Count(b.Volumes, "volume"), host)
 	if BackupLacks(b) != "" {

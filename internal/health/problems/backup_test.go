@@ -41,3 +41,15 @@ func TestBackup(t *testing.T) {
 		}
 	}
 }
+
+func TestTheRecordOfAPartialBackupStillWarns(t *testing.T) {
+	for _, last := range []cluster.Backup{{Host: "vm1", Lacks: "/srv/media"}, {Host: "vm1; it lacks /srv/media"}} {
+		c, state := &cluster.Cluster{LastBackup: last}, cluster.NewState()
+		c.ID, c.Spec.Name, c.LastBackup.Taken = "c", cluster.ClusterName, time.Now()
+		state.Restore(c)
+		f := Backup(state.Snapshot(), true, time.Now())[0]
+		if f.Level != Warning || strings.Contains(f.Says, "complete") || !strings.Contains(f.Cure, "/srv/media") {
+			t.Errorf("for %+v, doctor finds %+v", last, f)
+		}
+	}
+}

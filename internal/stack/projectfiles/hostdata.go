@@ -58,7 +58,7 @@ func (p *Plan) needsEntry(d decision) bool {
 		return true
 	case !p.HostData:
 		return false
-	case len(at.have) == 0: // one that exists is listed when its node can measure it
+	case len(at.have) == 0: // one that exists is listed when its node responds
 		return d.fate == created && len(p.nodesWithVolume(p.volumeOf(d))) == 0
 	case d.ofProject && len(at.have)+len(at.excluded)+len(at.unreachable) == 1:
 		return true
@@ -82,8 +82,6 @@ func (p *Plan) entryFor(root string) *cluster.HostData {
 	h := cluster.HostData{Volume: p.directoryVolumeName(root), Path: root}
 	if old := p.listed[root]; old != nil {
 		h = *old
-	} else {
-		_, h.Large = p.sizeOf(root)
 	}
 	for _, n := range p.Nodes {
 		if facts := n.Facts[root]; facts.Kind != "" && !p.isOutdatedOn(n.ID, root) {
@@ -94,7 +92,6 @@ func (p *Plan) entryFor(root string) *cluster.HostData {
 	for _, b := range p.binds {
 		if subpath.Within(b.Source, root) {
 			h.ReadOnly = h.ReadOnly && !p.isWritten(b)
-			h.Large = h.Large && hostdata.BackupChoice(b.service, h) != hostdata.Included
 		}
 	}
 	return &h
@@ -107,9 +104,6 @@ func deployedEntries(deployed map[string]swarm.Service) map[string]*cluster.Host
 		for _, h := range hostdata.Of(&s.Spec) {
 			if entries[h.Path] == nil {
 				entries[h.Path] = &h
-			}
-			if !h.Large || hostdata.BackupChoice(&s.Spec, h) == hostdata.Included {
-				entries[h.Path].Large = false
 			}
 		}
 	}
@@ -158,39 +152,30 @@ func (p *Project) resolveBackupLabels(b *bind) {
 	}
 }
 
-// backupLine describes an entry that is new, or that needs a decision. Only the first mount of its path gets a text.
-func (p *Plan) backupLine(d decision) (Level, string) {
-	if d.entry == nil || d.entry.Path != d.Source {
-		return Outcome, ""
+// backupLine describes an entry that is new. Only the first mount of its path gets a text.
+func (p *Plan) backupLine(d decision) string {
+	if d.entry == nil || d.entry.Path != d.Source || p.listed[d.Source] != nil {
+		return ""
 	}
-	choice, first := hostdata.Excluded, d.bind
+	isSaved, first := false, d.bind
 	for _, o := range slices.Backward(p.decisions) {
 		if o.entry != nil && o.entry.Path == d.Source {
-			choice = max(choice, hostdata.BackupChoice(o.service, *o.entry))
+			isSaved = isSaved || !hostdata.IsExcluded(o.service, *o.entry)
 		}
 		if o.entry != nil && o.Source == d.Source {
 			first = o.bind
 		}
+	}
+	if first != d.bind {
+		return ""
 	}
 	bytes, isLarge := p.sizeOf(d.Source)
 	size := bytesize.Text(bytes)
 	if isLarge {
 		size = "at least " + size
 	}
-	head, old := "is volume "+d.entry.Volume, p.listed[d.Source]
-	if old == nil {
-		head += " (" + size + ")"
+	if isSaved {
+		return fmt.Sprintf("is volume %s (%s), which is in backups", d.entry.Volume, size)
 	}
-	isNews := old == nil || old.Large != d.entry.Large
-	switch {
-	case choice == hostdata.Undecided && hostdata.BackupChoice(d.service, *d.entry) == choice:
-		return Warning, fmt.Sprintf("%s, which is NOT in backups, because it was above %s or could not be measured "+
-			"in time; add '%s: %s' or '%s: %[4]s' to deploy.labels", head, bytesize.Text(hostdata.LargeSize),
-			settings.BackupInclude.Label, d.Target, settings.BackupExclude.Label)
-	case first != d.bind || !isNews:
-		return Outcome, ""
-	case choice == hostdata.Included:
-		return Outcome, head + ", which is in backups"
-	}
-	return Outcome, head + ", which is not in backups"
+	return fmt.Sprintf("is volume %s (%s), which is not in backups", d.entry.Volume, size)
 }

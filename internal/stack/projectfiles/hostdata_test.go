@@ -48,8 +48,7 @@ func (w *world) entries(service string) string {
 	var words []string
 	s := w.deployed[service]
 	for _, h := range hostdata.Of(&s.Spec) {
-		flags := map[bool]string{true: ":file"}[h.File] + map[bool]string{true: ":ro"}[h.ReadOnly] +
-			map[bool]string{true: ":large"}[h.Large]
+		flags := map[bool]string{true: ":file"}[h.File] + map[bool]string{true: ":ro"}[h.ReadOnly]
 		words = append(words, h.Path+flags)
 	}
 	return strings.Join(words, " ")
@@ -69,7 +68,7 @@ func TestListedHostData(t *testing.T) {
 		"./html/cache:ro | ./html":   "/p/html",
 		"/srv /new global":           "/new /srv",
 		"/opt/all.conf /opt/all.db":  "/opt/all.db:file",
-		"./big":                      "/p/big:large",
+		"./big":                      "/p/big",
 		"/nfs /var/log /etc/a.conf":  "",
 		"/srv:ro /opt/a.conf:ro ./x": "",
 	} {
@@ -95,7 +94,7 @@ func TestListedHostData(t *testing.T) {
 
 // The table does not show that a directory is new, which may be the only sign of a mistyped path.
 func TestOnlyWarningsAndNewDirectoriesRepeatTheTable(t *testing.T) {
-	for mounts, want := range map[string]int{"/srv": 0, "./none": 1, "/none": 1, "./big": 1} {
+	for mounts, want := range map[string]int{"/srv": 0, "./none": 1, "/none": 1, "./big": 0} {
 		w := newServer()
 		w.deploy(mounts)
 		namesNoVolume := func(l Line) bool { return l.InTable || !strings.Contains(l.Text, "volume s_") }
@@ -106,15 +105,15 @@ func TestOnlyWarningsAndNewDirectoriesRepeatTheTable(t *testing.T) {
 }
 
 func TestLabelsDecideOnBackups(t *testing.T) {
-	include, exclude := settings.BackupInclude.Label, settings.BackupExclude.Label
-	for _, item := range []string{"./big/", "/p/big", "other, /0", hostdata.Name("s", "/p/big")} {
+	exclude := settings.BackupExclude.Label
+	for item, want := range map[string]string{
+		"": "is in backups", "./big/": "not in backups", "/p/big": "not in backups", "other, /0": "not in backups",
+		hostdata.Name("s", "/p/big"): "not in backups",
+	} {
 		w := newServer()
-		for _, step := range [][2]string{{"", include + ": /0"}, {exclude, ""}, {include, "is in backups"}, {"", ""}} {
-			w.labels = map[string]string{step[0]: item}
-			w.deploy("./big")
-			if !strings.Contains(w.lines, step[1]) || step[1] == "" && strings.Contains(w.lines, "backups") {
-				t.Errorf("%s=%s: %s", step[0], item, w.lines)
-			}
+		w.labels = map[string]string{exclude: item}
+		if w.deploy("./big"); !strings.Contains(w.lines, want) {
+			t.Errorf("%s=%s: %s", exclude, item, w.lines)
 		}
 	}
 	w := newServer()

@@ -53,8 +53,8 @@ func (p *Plan) Lines() (lines []Line) {
 		if text := p.outcome(d); text != "" {
 			addLine(p.levelOfOutcome(d), text, p.isInTable(d))
 		}
-		if level, text := p.backupLine(d); text != "" {
-			addLine(level, text, level != Warning)
+		if text := p.backupLine(d); text != "" {
+			addLine(Outcome, text, true)
 		}
 		if d.fate == sent && !d.ReadOnly && d.local.Kind != Missing {
 			addLine(Note, "is writable: each replica keeps its own writes in a volume, which moves and is backed up; "+

@@ -23,6 +23,8 @@ type HostPath struct {
 	Services []string `json:",omitempty"`
 	// Mounts are those of the path, or of a part of it, in any service.
 	Mounts []HostMount `json:",omitempty"`
+	// Excluded has the sources of those that each service excludes from backups. A copy follows no link for them.
+	Excluded []string `json:",omitempty"`
 }
 
 // HostMount is a mount of a host path.
@@ -46,6 +48,7 @@ func FindHostPath(snap *cluster.Snapshot, volume string) (p HostPath, ok bool) {
 	}
 	isListed := func(h cluster.HostData) bool { return h.Volume == volume }
 	creates := func(m mount.Mount) bool { return m.Source == volume && cluster.CreatedFolder(m) != "" }
+	isWanted := map[string]bool{} // by source
 	for s := range snap.Services() {
 		if slices.ContainsFunc(hostdata.Of(&s.Spec), isListed) {
 			p.Services = append(p.Services, s.Spec.Name)
@@ -56,9 +59,19 @@ func FindHostPath(snap *cluster.Snapshot, volume string) (p HostPath, ok bool) {
 		}
 		for _, m := range c.Mounts {
 			p.Created = p.Created || creates(m)
-			if hostdata.Contains(p.HostData, m) && !slices.Contains(p.Mounts, hostMountOf(m)) {
-				p.Mounts = append(p.Mounts, hostMountOf(m))
+			if !hostdata.Contains(p.HostData, m) {
+				continue
 			}
+			mounted := hostMountOf(m)
+			if !slices.Contains(p.Mounts, mounted) {
+				p.Mounts = append(p.Mounts, mounted)
+			}
+			isWanted[mounted.Source] = isWanted[mounted.Source] || exclusionOf(&s.Spec, m) == ""
+		}
+	}
+	for _, m := range p.Mounts {
+		if !isWanted[m.Source] {
+			p.Excluded = append(p.Excluded, m.Source)
 		}
 	}
 	return p, true
@@ -107,22 +120,6 @@ type DirectoryInfo struct {
 	Uncopied []UncopiedMount `json:",omitempty"`
 	// Known is not set by an older node that has ignored the path in a request.
 	Known bool
-}
-
-// UncopiedMount says why a copy lacks the files of a mount, and what to do.
-type UncopiedMount struct {
-	HostMount
-	Why string
-}
-
-// WhyUncopied returns why a copy lacks the files of a mount, or "" if it does not.
-func (d DirectoryInfo) WhyUncopied(m mount.Mount) string {
-	for _, u := range d.Uncopied {
-		if u.HostMount == hostMountOf(m) {
-			return u.Why
-		}
-	}
-	return ""
 }
 
 // InspectPath is Inspect for host data. replace is the [Activation.Replace] with which data would arrive.

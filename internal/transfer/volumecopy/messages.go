@@ -50,6 +50,9 @@ type Info struct {
 	Unsupported string `json:",omitempty"`
 	// Elsewhere says that the volume only stands for a directory, NFS or the storage of another driver.
 	Elsewhere bool `json:",omitempty"`
+	// OnDisk says that its files are on the node all the same. Nodes before 0.11 set neither this nor Linked.
+	OnDisk bool         `json:",omitempty"`
+	Linked []LinkedData `json:",omitempty"`
 	// Directory is set for a request that names one. The sizes and the free space are then those of that path.
 	Directory DirectoryInfo `json:",omitzero"`
 	// ExportsTogether says that the node's version knows [Export.With].

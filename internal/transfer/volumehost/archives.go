@@ -19,6 +19,12 @@ import (
 // for the last one. A [conversation] handles one connection from the leader, and its [place] is the volume's staging
 // area.
 
+// tree is a directory to read, with the links to follow in it.
+type tree struct {
+	dir   string
+	links []treecopy.Link
+}
+
 // export sends the standby copy or the volume as a tar archive, and then those that must be of the same moment.
 func (c *conversation) export() (r volumecopy.Result, err error) {
 	if c.req.Standby {
@@ -29,12 +35,12 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 		if err := c.recoverStandby(c.ctx, c.disk, c.place); err != nil {
 			return r, err
 		}
-		r, err = c.sendArchive(c.ctx, c.place.dir(standby), nil)
+		r, err = c.sendArchive(c.ctx, tree{dir: c.place.dir(standby)}, nil)
 		r.Taken = kept.Taken
 		return r, err
 	}
 	var volumes []volume
-	var dirs []string
+	var trees []tree
 	for _, name := range append([]string{c.req.Volume}, c.req.Volumes...) {
 		v, err := c.volume(c.ctx, name)
 		if err != nil {
@@ -44,7 +50,7 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 		if err != nil {
 			return r, err
 		}
-		volumes, dirs = append(volumes, v), append(dirs, dir)
+		volumes, trees = append(volumes, v), append(trees, tree{dir, v.followed})
 	}
 	for _, v := range volumes[1:] {
 		req := c.req
@@ -67,15 +73,15 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 	hint := "choose a time when nothing starts writing to it"
 	// A writer that has stopped may be a job, which can start again at any time.
 	if slices.ContainsFunc(users, func(u user) bool { return u.Writes }) {
-		switch room, err := c.hasSpaceToCopy(dirs); {
+		switch room, err := c.hasSpaceToCopy(trees); {
 		case err != nil:
 			return r, err
 		case room:
 			watch.stop()
-			return c.exportInUse(volumes, dirs)
+			return c.exportInUse(volumes, trees)
 		case slices.ContainsFunc(users, func(u user) bool { return u.Running && u.Writes }):
 			watch.stop()
-			return c.exportPaused(volumes, dirs)
+			return c.exportPaused(volumes, trees)
 		}
 		hint += ", or make room for a copy on its node's disk"
 	}
@@ -84,7 +90,7 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 			return r, err
 		}
 	}
-	if r, err = c.sendArchives(watch.ctx, dirs, watch.confirm); err != nil {
+	if r, err = c.sendArchives(watch.ctx, trees, watch.confirm); err != nil {
 		if err = cmp.Or(context.Cause(watch.ctx), err); volumecopy.CodeOf(err) == volumecopy.InUse {
 			err = volumecopy.Refuse(volumecopy.InUse, "%v; if that repeats, %s", err, hint)
 		}
@@ -94,10 +100,10 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 	return r, nil
 }
 
-func (c *conversation) hasSpaceToCopy(dirs []string) (bool, error) {
+func (c *conversation) hasSpaceToCopy(trees []tree) (bool, error) {
 	var need int64
-	for _, dir := range dirs {
-		size, err := treecopy.Measure(c.ctx, dir)
+	for _, t := range trees {
+		size, err := treecopy.Measure(c.ctx, t.dir, t.links...)
 		if err != nil {
 			return false, err
 		}
@@ -107,21 +113,21 @@ func (c *conversation) hasSpaceToCopy(dirs []string) (bool, error) {
 }
 
 // exportInUse makes copies first, so that the writers do not wait for the archive's reader.
-func (c *conversation) exportInUse(volumes []volume, dirs []string) (r volumecopy.Result, err error) {
+func (c *conversation) exportInUse(volumes []volume, trees []tree) (r volumecopy.Result, err error) {
 	if err := os.MkdirAll(string(c.place), 0o700); err != nil {
 		return r, err
 	}
 	defer wakeup.Send(c.needsCleanup)
 	local := &localCopy{c: c, volumes: volumes}
-	var copies []string
-	for _, dir := range dirs {
+	var copies []tree
+	for _, t := range trees {
 		staged, err := os.MkdirTemp(string(c.place), exportPrefix)
 		if err != nil {
 			return r, err
 		}
 		defer os.RemoveAll(staged) // or else garbage collection does
-		defer local.add(dir, staged).close()
-		copies = append(copies, staged)
+		defer local.add(t, staged).close()
+		copies = append(copies, tree{dir: staged})
 	}
 	if c.req.Synchronized {
 		err = c.withOtherNodes(func() error { return volumecopy.ConsistentOnce(synchronizedCopy{local}) })
@@ -137,13 +143,13 @@ func (c *conversation) exportInUse(volumes []volume, dirs []string) (r volumecop
 }
 
 // exportPaused is for a disk without space for a copy. The whole archive must be sent within the limit of a pause.
-func (c *conversation) exportPaused(volumes []volume, dirs []string) (r volumecopy.Result, err error) {
+func (c *conversation) exportPaused(volumes []volume, trees []tree) (r volumecopy.Result, err error) {
 	if c.req.Synchronized { // the pause would also have to cover the other nodes' transfers
 		return r, volumecopy.Refuse(volumecopy.NoSpace, "the node no longer has space for a copy; free some space there")
 	}
 	paused, err := c.whilePaused(c.ctx, volumes, c.req.MaxPause, func(watch *writeWatch) (err error) {
 		taken := time.Now()
-		r, err = c.sendArchives(watch.ctx, dirs, watch.confirm)
+		r, err = c.sendArchives(watch.ctx, trees, watch.confirm)
 		r.Taken = taken
 		return err
 	})
@@ -155,10 +161,10 @@ func (c *conversation) exportPaused(volumes []volume, dirs []string) (r volumeco
 
 // sendArchives sends one archive after the other. The result has the figures of the last.
 func (c *conversation) sendArchives(
-	ctx context.Context, dirs []string, confirm func(treecopy.Stats) error,
+	ctx context.Context, trees []tree, confirm func(treecopy.Stats) error,
 ) (r volumecopy.Result, err error) {
-	for _, dir := range dirs {
-		if r, err = c.sendArchive(ctx, dir, confirm); err != nil {
+	for _, t := range trees {
+		if r, err = c.sendArchive(ctx, t, confirm); err != nil {
 			break
 		}
 	}
@@ -166,11 +172,11 @@ func (c *conversation) sendArchives(
 }
 
 func (c *conversation) sendArchive(
-	ctx context.Context, dir string, confirm func(treecopy.Stats) error,
+	ctx context.Context, t tree, confirm func(treecopy.Stats) error,
 ) (r volumecopy.Result, err error) {
 	var s treecopy.Stats
 	err = c.writeData(func(w io.Writer) (err error) {
-		s, err = treecopy.Export(ctx, dir, w, c.reporter(volumecopy.Progress{}), confirm)
+		s, err = treecopy.Export(ctx, t.dir, w, c.reporter(volumecopy.Progress{}), confirm, t.links...)
 		return err
 	})
 	r = resultOf(s)
@@ -191,8 +197,9 @@ type localCopy struct {
 }
 
 // add returns what the caller closes.
-func (l *localCopy) add(from, to string) *end {
-	pair := &end{source: treecopy.NewSource(from, l.c.disk.home), target: treecopy.NewTarget(to, l.c.disk.home)}
+func (l *localCopy) add(from tree, to string) *end {
+	home := l.c.disk.home
+	pair := &end{source: treecopy.NewSource(from.dir, home, from.links...), target: treecopy.NewTarget(to, home)}
 	l.pairs = append(l.pairs, pair)
 	return pair
 }

@@ -58,6 +58,8 @@ func (c *conversation) volume(ctx context.Context, name string) (volume, error) 
 		}
 		if absent := c.checkMounted(v.host.Path); absent != nil {
 			v.unsupported = absent.Error()
+		} else if err == nil && !c.restores {
+			err = c.resolveMounts(ctx, &v)
 		}
 	}
 	return v, err
@@ -173,7 +175,7 @@ func (h *Host) checkUnshared(ctx context.Context, v volume) error {
 		if other == nil || other.Name == v.name || !filepath.IsAbs(other.Options["device"]) {
 			continue
 		}
-		if path := resolved(other.Options["device"]); subpath.HasPrefix(path, dir) || subpath.HasPrefix(dir, path) {
+		if path := other.Options["device"]; areNested(resolved(path), dir) || areNested(path, v.mountedPath()) {
 			return volumecopy.Refuse(volumecopy.Unsupported, "the %s overlaps %s (volume %s), and nested or "+
 				"shared directories cannot move; mount only the outer one, and remove the other's volume with "+
 				"'miniswarm volume rm', which keeps its files", v.host, other.Options["device"], other.Name)
@@ -190,7 +192,7 @@ func (h *Host) checkUnshared(ctx context.Context, v volume) error {
 			continue
 		}
 		for _, m := range c.Mounts {
-			if m.Type == mount.TypeBind && subpath.HasPrefix(resolved(m.Source), dir) {
+			if m.Type == mount.TypeBind && v.hasPath(resolved(m.Source)) {
 				return volumecopy.Refuse(volumecopy.InUse, "container %.12s also mounts %s; remove that container or "+
 					"its service first", c.ID, m.Source)
 			}
@@ -277,7 +279,7 @@ func (c *conversation) inspectDirectory(v volume) (volumecopy.DirectoryInfo, err
 	if own := device(c.disk.staging); own != device(c.disk.volumes) {
 		info.FileSystem = own
 	}
-	info.Uncopied = v.uncopiedMounts()
+	info.Uncopied = v.uncopied
 	explain := func(why *string, err error) error {
 		if err = classify(err); volumecopy.CodeOf(err) == "" {
 			return err

@@ -40,8 +40,11 @@ type Host struct {
 	Space func(dir string) (diskspace.Space, error)
 	// SpaceNeeded returns the free bytes for which tasks wait, by volume.
 	SpaceNeeded func() map[string]int64
+	// IsShared reports whether a path is on a network file system.
+	IsShared func(path string) bool
 
 	engine       engineclient.CopyEngine
+	stateDir     string
 	log          *slog.Logger
 	pauser       *pauser
 	claims       claims
@@ -59,8 +62,9 @@ func New(engine engineclient.CopyEngine, stateDir string, log *slog.Logger) *Hos
 		Filled: func(string) {}, RemoveContainer: engine.Remove, registerDue: wakeup.New(),
 		engine: engine, log: log, pauser: newPauser(engine, stateDir, log), needsCleanup: wakeup.New(),
 		Space: diskspace.Of, SpaceNeeded: func() map[string]int64 { return nil },
-		idle:  idleTimes{byHome: map[string]*idleTime{}},
-		disks: dataDisks{dir: filepath.Join(stateDir, "disks")},
+		idle:     idleTimes{byHome: map[string]*idleTime{}},
+		disks:    dataDisks{dir: filepath.Join(stateDir, "disks")},
+		IsShared: func(string) bool { return false }, stateDir: stateDir,
 	}
 }
 

@@ -17,14 +17,15 @@ import (
 // maxLinks is the kernel's limit for one path.
 const maxLinks = 40
 
-// followLinks returns where an absolute path leads, even if nothing is there, and the links on the way.
-func followLinks(path string) (target string, links []string) {
+// followLinks returns where an absolute path leads, even if nothing is there, and the links on the way. All paths
+// are as a process sees them whose root directory is root.
+func followLinks(root, path string) (target string, links []string) {
 	target = "/"
 	for rest := path; rest != ""; {
 		var name string
 		name, rest, _ = strings.Cut(rest, "/")
 		next := filepath.Join(target, name)
-		to, err := os.Readlink(next)
+		to, err := os.Readlink(root + next)
 		if err != nil || len(links) == maxLinks {
 			target = next
 			continue
@@ -38,7 +39,7 @@ func followLinks(path string) (target string, links []string) {
 }
 
 func resolved(path string) string {
-	target, _ := followLinks(path)
+	target, _ := followLinks("", path)
 	return target
 }
 
@@ -50,7 +51,7 @@ func (c *conversation) checkLink(ctx context.Context, v volume) error {
 	refuse := func(why string) error {
 		return volumecopy.Refuse(volumecopy.Unsupported, "%s is a link to %s, %s, or remove the link", v.link, v.dir, why)
 	}
-	target, links := followLinks(v.link)
+	target, links := followLinks("", v.link)
 	isOfSystem := hostdata.IsSystemPath(v.dir) || v.host.File && hostdata.IsSystemFile(v.dir)
 	switch _, err := os.Stat(v.link); {
 	case err != nil, target != v.dir:

@@ -56,7 +56,7 @@ func (c *conversation) serveSource() error {
 		info.Ancestors = append(info.Ancestors, treecopy.FingerprintOf(c.ctx, dir))
 		info.MayExpire = replicastore.MayExpire(filepath.Dir(v.mountpoint))
 	} else {
-		size, err := treecopy.Measure(c.ctx, dir)
+		size, err := treecopy.Measure(c.ctx, dir, v.followed...)
 		if err != nil {
 			return err
 		}
@@ -64,7 +64,7 @@ func (c *conversation) serveSource() error {
 	}
 	e, done := c.ends.use(v.name, c.req.ID, func(e *end) {
 		if e.source == nil {
-			e.source = treecopy.NewSource(dir, scratch)
+			e.source = treecopy.NewSource(dir, scratch, v.followed...)
 			e.source.MaxCapture = limit
 		}
 	})

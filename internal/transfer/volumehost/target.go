@@ -171,7 +171,7 @@ func (c *conversation) seed(v volume) error {
 		return err
 	}
 	local := &localCopy{c: c, quiet: true}
-	defer local.add(dir, c.place.dir(incoming)).close()
+	defer local.add(tree{dir: dir}, c.place.dir(incoming)).close()
 	if err := local.Begin(); err != nil {
 		return err
 	}

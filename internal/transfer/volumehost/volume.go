@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -24,6 +25,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // This file inspects and removes a node's Docker volumes for the leader, and checks whether one can be read or
@@ -44,8 +46,15 @@ type volume struct {
 	registered, host volumecopy.HostPath
 	labels           map[string]string
 	unsupported      string
-	elsewhere        bool
+	// elsewhere and onDisk are as in [volumecopy.Info].
+	elsewhere, onDisk bool
+	// followed and uncopied are set by [conversation.resolveMounts].
+	followed []treecopy.Link
+	uncopied []volumecopy.UncopiedMount
 }
+
+// mountedPath returns the path of the files as services name it.
+func (v volume) mountedPath() string { return cmp.Or(v.link, v.dir) }
 
 func (h *Host) volume(ctx context.Context, name string) (volume, error) {
 	have, err := h.engine.InspectVolume(ctx, name)
@@ -54,6 +63,7 @@ func (h *Host) volume(ctx context.Context, name string) (volume, error) {
 	}
 	v := volume{name: name, exists: err == nil, dir: replicastore.Directory(have), labels: have.Labels}
 	v.elsewhere = v.exists && (have.Driver != "local" || have.Options["device"] != "")
+	v.onDisk = v.elsewhere && volumeplace.OnDisk(have.Driver, have.Options)
 	v.mountpoint, v.registered = have.Mountpoint, registeredPath(have)
 	switch {
 	case err != nil:
@@ -133,8 +143,15 @@ type user struct {
 	volumecopy.User
 	state *container.State
 	// at is where the container has the whole volume.
-	at string
+	at     string
+	mounts []container.MountPoint
+	// service is empty unless the container is a task's.
+	service string
+	created time.Time
 }
+
+// root returns the root directory of a running container.
+func (u user) root() string { return "/proc/" + strconv.Itoa(u.state.Pid) + "/root" }
 
 // active reports whether the container has processes.
 func (u user) active() bool { return u.Running && !u.state.Restarting }
@@ -164,6 +181,8 @@ func (h *Host) users(ctx context.Context, volumes ...volume) (users []user, err 
 		}
 		u.ID, u.Name, u.Task = c.ID, strings.TrimPrefix(have.Name, "/"), c.Labels[engineclient.LabelTaskID]
 		u.Running, u.Paused, u.state = have.State.Running, have.State.Paused, have.State
+		u.mounts, u.service = c.Mounts, c.Labels[engineclient.LabelServiceName]
+		u.created, _ = time.Parse(time.RFC3339Nano, have.Created)
 		if u.Running {
 			users = slices.Insert(users, 0, u)
 		} else {
@@ -180,8 +199,13 @@ func (v volume) mountedBy(m container.MountPoint) bool {
 		borrower, isLent := replicastore.BorrowerOf(dir)
 		return m.Name == v.name || isAdopted || isLent && borrower == v.name
 	}
-	return v.dir != "" &&
-		(subpath.HasPrefix(m.Source, cmp.Or(v.link, v.dir)) || subpath.HasPrefix(m.Source, resolved(v.dir)))
+	return v.dir != "" && v.hasPath(m.Source)
+}
+
+// hasPath reports whether a host path is among the volume's files.
+func (v volume) hasPath(path string) bool {
+	return subpath.HasPrefix(path, v.mountedPath()) || subpath.HasPrefix(path, resolved(v.dir)) ||
+		slices.ContainsFunc(v.followed, func(l treecopy.Link) bool { return subpath.HasPrefix(path, l.Target) })
 }
 
 // checkUnused refuses if a container that uses the volume runs.
@@ -207,7 +231,7 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 		return info, err
 	}
 	info = volumecopy.Info{Exists: v.exists, Empty: !v.exists, Labels: v.labels, Remap: c.disk.remap(),
-		Unsupported: cmp.Or(c.disk.unsupported, v.unsupported), Elsewhere: v.elsewhere,
+		Unsupported: cmp.Or(c.disk.unsupported, v.unsupported), Elsewhere: v.elsewhere, OnDisk: v.onDisk,
 		ExportsTogether: true, Synchronizes: true}
 	users, err := c.users(c.ctx, v)
 	if err != nil {
@@ -238,7 +262,8 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 	if info.Origin, err = c.place.origin(v); err != nil {
 		return info, err
 	}
-	size, err := treecopy.Measure(c.ctx, dir)
+	info.Linked = linkedData(c.ctx, v, users)
+	size, err := treecopy.Measure(c.ctx, dir, v.followed...)
 	if err != nil {
 		return info, err
 	}

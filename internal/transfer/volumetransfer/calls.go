@@ -124,7 +124,16 @@ func ofVolume(g group, v *cluster.Volume, err error) error {
 
 func (c *Carrier) copyToStandby(ctx context.Context, w *work, g group) error {
 	var transfers []volumecopy.Transfer
+	snap := c.cfg.Store.Snapshot()
 	for _, v := range g.volumes {
+		// A renewal has no preflight, and must not replace a whole copy.
+		info, err := c.inspect(ctx, snap, g.From, v.Name)
+		if err != nil {
+			return err
+		}
+		if err := checkWhole(snap, info, cluster.TransferCopy); err != nil {
+			return volumecopy.Refuse(volumecopy.Unsupported, "the copy %v", err)
+		}
 		t := c.transferOf(g, v)
 		t.Replace = v.Transfer.Replace
 		if standby := standbyOn(v, g.To); standby != nil {
@@ -137,7 +146,7 @@ func (c *Carrier) copyToStandby(ctx context.Context, w *work, g group) error {
 	case volumecopy.TooBusy:
 		return fmt.Errorf("%w; 'miniswarm volume copy --max-pause' allows a longer pause", err)
 	case volumecopy.OtherVolume:
-		return fmt.Errorf("%w; %s", err, otherVolumeAdvice(g.volumes[0].Name, nodename.In(c.cfg.Store.Snapshot(), g.To)))
+		return fmt.Errorf("%w; %s", err, otherVolumeAdvice(g.volumes[0].Name, nodename.In(snap, g.To)))
 	}
 	if err != nil {
 		return err

@@ -58,18 +58,20 @@ func (p *preflight) checkVersions(volume string, kind cluster.TransferKind, node
 	return nil
 }
 
-// isLeftOut reports whether a volume is host data that backups leave out. It may be a media library, so it is only
-// transferred by a command that names it.
-func (p *preflight) isLeftOut(volume string) bool {
-	var choices []hostdata.Choice
+// isLeftOut reports whether a volume is host data that its services exclude from backups. It may be a media library,
+// so it is only transferred by a command that names it.
+func (p *preflight) isLeftOut(volume string) (isExcluded bool) {
 	for s := range p.snap.Services() {
 		for _, h := range hostdata.Of(&s.Spec) {
-			if h.Volume == volume {
-				choices = append(choices, hostdata.BackupChoice(&s.Spec, h))
+			if h.Volume != volume {
+				continue
+			}
+			if isExcluded = hostdata.IsExcluded(&s.Spec, h); !isExcluded {
+				return false
 			}
 		}
 	}
-	return len(choices) > 0 && slices.Max(choices) != hostdata.Included
+	return isExcluded
 }
 
 func (p *preflight) checkMovesUnasked(volumes []string) error {
@@ -104,18 +106,20 @@ func (c volumeSet) hasPath(path string) bool {
 	})
 }
 
-// uncopied names the users' mounts whose files are not in the volumes, although their sources are.
-func (c volumeSet) uncopied() (texts []string) {
-	for _, u := range c.users {
-		for _, m := range u.task.Spec.ContainerSpec.Mounts {
-			for _, name := range c.volumes {
-				if why := c.infos[name].Directory.WhyUncopied(m); why != "" {
-					texts = append(texts, fmt.Sprintf("%s in service %s: %s", m.Target, u.service.Spec.Name, why))
-				}
+// checkWhole refuses a move or standby copy of a volume that would lack data. info is from the source.
+func checkWhole(snap *cluster.Snapshot, info volumecopy.Info, kind cluster.TransferKind) error {
+	for s := range snap.Services() {
+		for _, gap := range info.Gaps(&s.Spec) {
+			text := fmt.Sprintf("%s in service %s: %s", gap.Target, s.Spec.Name, gap.Why)
+			switch {
+			case gap.IsMount && kind == cluster.TransferMove: // the replica cannot start without it
+				return fmt.Errorf("would leave behind %s", text)
+			case gap.Exclusion == "":
+				return fmt.Errorf("would leave behind %s; %s", text, hostdata.HowToExclude(gap.Target, s.Spec.Name))
 			}
 		}
 	}
-	return texts
+	return nil
 }
 
 // noteStayingPaths names the host paths to which a user can write, and which a move does not take along.

@@ -16,6 +16,7 @@ const volumeSize = 1 << 20
 
 // machine is a node's disk and engine. The world's lock guards it.
 type machine struct {
+	linked        []volumecopy.LinkedData
 	died          time.Time
 	full, noImage bool
 	free          int64
@@ -96,6 +97,7 @@ func (w *world) Inspect(ctx context.Context, node, volume string) (info volumeco
 		m := w.machines[node]
 		data, exists := m.volumes[volume]
 		info = volumecopy.Info{Exists: exists, Empty: data == 0, Bytes: volumeSize, Free: m.free, Users: m.users(volume)}
+		info.Linked = m.linked
 		if s, ok := m.standbys[volume]; ok {
 			info.Copy = &s.Copy
 		}

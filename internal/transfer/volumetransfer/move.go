@@ -104,15 +104,15 @@ func (p *preflight) movable(volume, from string) (volumeSet, error) {
 		if why := cmp.Or(c.infos[name].Unsupported, c.infos[name].Directory.CannotLeave); why != "" {
 			return c, apierror.Conflict("on %s, %s", p.name(from), why)
 		}
+		if err := checkWhole(p.snap, c.infos[name], cluster.TransferMove); err != nil {
+			return c, apierror.Conflict("a move from %s %v", p.name(from), err)
+		}
 		for _, u := range c.infos[name].Running() {
 			if u.Task == "" {
 				return c, apierror.Conflict("container %[1]s on %[2]s uses volume %[3]s and belongs to no service, "+
 					"so the cluster cannot stop it; run 'docker stop %[1]s' there first", u.Name, p.name(from), name)
 			}
 		}
-	}
-	if lacking := c.uncopied(); len(lacking) > 0 {
-		return c, apierror.Conflict("a move from %s would leave behind %s", p.name(from), lacking[0])
 	}
 	return c, p.withoutGlobal(c)
 }

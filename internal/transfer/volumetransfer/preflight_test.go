@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/job/oneoff"
 	"github.com/miniswarm/miniswarm/internal/testkit/need"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -268,6 +269,33 @@ func TestScheduledCopies(t *testing.T) {
 		count()
 		if time.Sleep(2 * time.Minute); count() != 0 || entry().Taken.IsZero() {
 			t.Errorf("after the end of the schedule: %+v", entry())
+		}
+	})
+}
+
+func TestACopyThatWouldLackDataReplacesNone(t *testing.T) {
+	inWorld(t, []string{"data"}, func(w *world) {
+		entry := func() cluster.SpareCopy { return w.Snapshot().Volume("data").Copies[0] }
+		w.succeed(w.copy(request{Node: "c", Schedule: new("* * * * *")}))
+		whole := entry().Taken
+		w.do(func() {
+			w.machines["a"].linked = []volumecopy.LinkedData{{Service: "db", Link: "/data/ts", Target: "/ts"}}
+		})
+		const advice = "add 'miniswarm.backup.exclude: /ts' to the deploy.labels of db"
+		if time.Sleep(2 * time.Minute); !entry().Taken.Equal(whole) || !strings.Contains(entry().Error, advice) {
+			t.Errorf("after a renewal: %+v", entry())
+		}
+		w.expectRefusal(advice)(w.copy(request{Node: "b"}))
+		w.expectRefusal(advice)(w.move(request{Node: "b"}))
+		w.do(func() {
+			for s := range w.state.Snapshot().Services() {
+				next := *s
+				next.Spec.Labels = map[string]string{"miniswarm.backup.exclude": "/ts"}
+				w.must(cluster.UpdateOf(&next))
+			}
+		})
+		if time.Sleep(2 * time.Minute); !entry().Taken.After(whole) || entry().Error != "" {
+			t.Errorf("with the label: %+v", entry())
 		}
 	})
 }

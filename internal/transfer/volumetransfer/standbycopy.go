@@ -80,6 +80,9 @@ func (p *preflight) planStandbyCopy(volume, to string, req api.TransferRequest) 
 	}
 	c.volumes = slices.DeleteFunc(c.volumes, func(name string) bool { return name != volume && p.skipsCopy(name, to) })
 	for _, name := range c.volumes {
+		if err := checkWhole(p.snap, c.infos[name], cluster.TransferCopy); err != nil {
+			return nil, apierror.Conflict("a copy from %s %v", p.name(from), err)
+		}
 		standby := standbyOn(p.snap.Volume(name), to)
 		if standby != nil && standby.From != from && !standby.Taken.IsZero() && !req.Force {
 			return nil, apierror.Conflict("the copy of volume %s on %s has the data of %s, not of %s; "+
@@ -92,9 +95,6 @@ func (p *preflight) planStandbyCopy(volume, to string, req api.TransferRequest) 
 	free, err := p.checkSpace(c, to, cluster.TransferCopy)
 	if err != nil {
 		return nil, err
-	}
-	for _, text := range c.uncopied() { // a refusal would also cost the standby copy of all other data
-		p.notef("The copy lacks %s.", text)
 	}
 	p.begin(c, cluster.TransferCopy, to, free)
 	for _, name := range c.volumes {

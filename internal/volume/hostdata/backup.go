@@ -1,7 +1,9 @@
 package hostdata
 
 import (
+	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -10,28 +12,37 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// LargeSize is the size above which a directory may be a media library, which a backup must not include unasked.
+// LargeSize is the size above which a directory may be a media library, which is costly to measure.
 const LargeSize = 10 << 30
 
-// Choice says whether backups have some host data. Among several services, the highest value counts.
-type Choice int
+// IsExcluded reports whether one service excludes host data from backups. It is saved unless all that list it do.
+func IsExcluded(spec *swarm.ServiceSpec, h cluster.HostData) bool {
+	return isNamed(settings.BackupExclude.Text(spec.Labels), spec, h)
+}
 
-// The choices.
-const (
-	Excluded  Choice = iota // by a label
-	Undecided               // it is large, and no label names it
-	Included
-)
-
-// BackupChoice returns what one service says about host data that it mounts.
-func BackupChoice(spec *swarm.ServiceSpec, h cluster.HostData) Choice {
-	switch {
-	case isNamed(settings.BackupExclude.Text(spec.Labels), spec, h):
-		return Excluded
-	case h.Large && !IsRequested(spec, h):
-		return Undecided
+// Exclusions returns the names and paths that a service excludes from backups.
+func Exclusions(spec *swarm.ServiceSpec) []string {
+	list := strings.Split(settings.BackupExclude.Text(spec.Labels), ",")
+	for i := range list {
+		list[i] = strings.TrimSpace(list[i])
 	}
-	return Included
+	return slices.DeleteFunc(list, func(text string) bool { return text == "" })
+}
+
+// ExclusionOf returns the item of a service's label that excludes one of some clean paths, or "".
+func ExclusionOf(spec *swarm.ServiceSpec, paths ...string) string {
+	for _, item := range Exclusions(spec) {
+		if slices.Contains(paths, path.Clean(item)) {
+			return item
+		}
+	}
+	return ""
+}
+
+// HowToExclude returns the advice for a name or path that cannot be saved, and the services that mount it.
+func HowToExclude(item string, services ...string) string {
+	return fmt.Sprintf("if it needs no backup, add '%s: %s' to the deploy.labels of %s",
+		settings.BackupExclude.Label, item, strings.Join(services, " and "))
 }
 
 // isNamed reports whether a comma-separated list has the volume's name, its path, or a mount of it. A mount of a part,

@@ -36,7 +36,7 @@ var tarKinds = map[uint32]byte{
 // Export writes a tree that nobody changes as a tar archive in the pax format. Sockets are left out, because the format
 // has none. After an error the archive lacks its end. confirm may be nil; it can still refuse when all files are read.
 func Export(
-	ctx context.Context, dir string, w io.Writer, progress Progress, confirm func(Stats) error,
+	ctx context.Context, dir string, w io.Writer, progress Progress, confirm func(Stats) error, links ...Link,
 ) (_ Stats, err error) {
 	defer classify(&err)
 	top, _ := treeOf(dir)
@@ -46,7 +46,7 @@ func Export(
 	}
 	defer root.Close()
 	x := &exporter{root: root, out: bufio.NewWriterSize(w, 128<<10)}
-	x.walker = walker{meter: &meter{ctx: ctx, progress: progress}, visit: x.add}
+	x.walker = walker{meter: &meter{ctx: ctx, progress: progress}, visit: x.add, links: links}
 	if err = x.walk(dir); err == nil && confirm != nil {
 		err = confirm(x.Stats)
 	}

@@ -17,9 +17,9 @@ type Size struct {
 }
 
 // Measure walks a tree without reading its files.
-func Measure(ctx context.Context, dir string) (Size, error) {
+func Measure(ctx context.Context, dir string, links ...Link) (Size, error) {
 	var size Size
-	w := walker{meter: &meter{ctx: ctx}, visit: func(n *node, firstName string) error {
+	w := walker{meter: &meter{ctx: ctx}, links: links, visit: func(n *node, firstName string) error {
 		if size.Entries++; firstName == "" {
 			size.Bytes += n.dataBytes()
 			size.Disk += (n.dataBytes() + pageSize - 1) / pageSize * pageSize

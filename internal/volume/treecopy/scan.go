@@ -33,9 +33,9 @@ type unsent struct {
 	frame byte // 0 when the entry has been sent
 }
 
-func scan(m *meter, dir, scratch string, old *index, trust trust, pass *frameWriter) (*index, error) {
+func scan(m *meter, dir, scratch string, old *index, trust trust, pass *frameWriter, links ...Link) (*index, error) {
 	s := &scanner{trust: trust, old: readIndex(old), pass: pass, resent: map[string]bool{}}
-	s.walker = walker{meter: m, visit: s.compare}
+	s.walker = walker{meter: m, visit: s.compare, links: links}
 	return writeIndex(scratch, func(w *indexWriter) error {
 		s.index = w
 		began := time.Now()

@@ -22,6 +22,7 @@ type Source struct {
 	MaxCapture int64
 
 	dir, scratch string
+	links        []Link
 	quiet        time.Duration // see settled
 
 	mu       sync.Mutex
@@ -31,8 +32,8 @@ type Source struct {
 }
 
 // NewSource returns a source that keeps temporary files in scratch, an existing directory outside dir.
-func NewSource(dir, scratch string) *Source {
-	return &Source{dir: dir, scratch: scratch, quiet: 2 * time.Second}
+func NewSource(dir, scratch string, links ...Link) *Source {
+	return &Source{dir: dir, scratch: scratch, links: links, quiet: 2 * time.Second}
 }
 
 // Close ends the session and frees the temporary files.
@@ -144,7 +145,7 @@ func (s *Source) writePass(m *meter, w io.Writer, trust trust) error {
 	}
 	pass := newFrameWriter(w)
 	pass.put(frameBegin, formatVersion, []byte(s.index.digest))
-	next, err := scan(m, s.dir, s.scratch, s.index, trust, pass)
+	next, err := scan(m, s.dir, s.scratch, s.index, trust, pass, s.links...)
 	if err != nil {
 		return err
 	}

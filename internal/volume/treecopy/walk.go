@@ -53,6 +53,13 @@ func (n *node) dataBytes() int64 {
 	return min(n.stat.Size, n.stat.Blocks*512)
 }
 
+// Link is a symbolic link in a tree that is read as if its target were in its place. The caller chooses the target, so
+// a change of the link has no effect.
+type Link struct {
+	// Path is relative to the tree. Target is absolute, and has no links.
+	Path, Target string
+}
+
 // walker visits a tree in the order of comparePaths.
 type walker struct {
 	*meter
@@ -61,6 +68,7 @@ type walker struct {
 	proc  int // the directory /proc/self/fd
 	chunk []byte
 	only  string // see treeOf
+	links []Link
 }
 
 // treeOf returns the directory to read for a path. A regular file is read as its directory with only that file.
@@ -89,6 +97,11 @@ func (w *walker) walk(dir string) (err error) {
 func (w *walker) step(dir int, name, path string, depth int) error {
 	if err := w.tick(); err != nil {
 		return err
+	}
+	for _, link := range w.links {
+		if link.Path == path {
+			dir, name = unix.AT_FDCWD, link.Target
+		}
 	}
 	n := &node{place: place{dir, name, -1}, path: path}
 	if err := unix.Fstatat(dir, name, &n.stat, unix.AT_SYMLINK_NOFOLLOW); err != nil {

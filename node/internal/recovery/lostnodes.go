@@ -154,13 +154,13 @@ func (w *fullBackup) restoredPlaces(snap *cluster.Snapshot) map[volumeplace.Plac
 			}
 		}
 	}
-	for _, o := range w.end.Unsaved {
-		delete(places, volumeplace.Place{Volume: o.Volume, Node: o.NodeID})
-	}
+	maps.DeleteFunc(places, func(p volumeplace.Place, continues bool) bool {
+		return continues && w.lacks(p.Volume, p.Node)
+	})
 	return places
 }
 
-// unrestored returns the skipped or missing named volumes of global services. See [volumeplace.Unrestored].
+// unrestored returns the skipped named volumes, and the missing data, of global services. See [volumeplace.Unrestored].
 func (w *fullBackup) unrestored(snap *cluster.Snapshot) (places []volumeplace.Place) {
 	for _, v := range w.index.Volumes {
 		if v.IsNamed() {

@@ -48,7 +48,7 @@ func (w *fullBackup) describe(
 	}
 	unsaved := w.end.Unsaved
 	if !w.index.ListsUnsaved() {
-		unsaved = contents.Of(before, contents.Facts{}).Unsaved
+		unsaved = contents.Of(before, contents.Facts{}).Missing
 	}
 	for _, o := range unsaved {
 		r.Unsaved = append(r.Unsaved, o.What) // its advice was for the next backup

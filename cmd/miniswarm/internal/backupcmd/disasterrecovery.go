@@ -38,11 +38,8 @@ func printRestored(r *backup.Restored, line func(label, format string, args ...a
 		"if one of them still runs, so do its containers, and the data there is newer"})
 	list("Volumes", volumes(r.Volumes, ""))
 	list("Skipped", volumes(r.Namesakes, " stays in the backup: a node has only one volume of a name or path"))
-	if len(r.Missing) > 0 {
-		list("Missing", append([]string{"the backup is incomplete, and lacks:"}, r.Missing...))
-	}
-	if len(r.Unsaved) > 0 {
-		list("Partial", append([]string{"the backup lacks this data; restore it in another way:"}, r.Unsaved...))
+	if missing := slices.Concat(r.Missing, r.Unsaved); len(missing) > 0 {
+		list("Missing", append([]string{"the backup is incomplete, and lacks:"}, missing...))
 	}
 	if len(r.Inconsistent) > 0 {
 		list("Unsynced", append([]string{"the backup is inconsistent; check the services that use:"}, r.Inconsistent...))
@@ -51,15 +48,17 @@ func printRestored(r *backup.Restored, line func(label, format string, args ...a
 	list("Waiting", r.Waiting)
 }
 
-// incomplete returns an error if the backup lacks data or is inconsistent, so that a script notices. r is nil without
+// incomplete returns an error if data has stayed behind or is inconsistent, so that a script notices. r is nil without
 // --all.
 func incomplete(r *backup.Restored) error {
 	switch {
 	case r == nil:
-	case len(r.Missing) > 0:
+	case len(r.Missing)+len(r.Unsaved) > 0:
 		return errors.New("the backup is incomplete: see the Missing line of the report")
 	case len(r.Inconsistent) > 0:
 		return errors.New("the backup is inconsistent: see the Unsynced line of the report")
+	case len(r.Namesakes) > 0:
+		return errors.New("some volumes stay in the backup until you import them: see the Skipped line of the report")
 	}
 	return nil
 }

@@ -91,7 +91,7 @@ func runFullBackup(e *cmdenv.Env, c *cli.Context, cl client.APIClient, secret ba
 	lock.Excludes = func() bool { return r.Excludes }
 	err = lock.Do(c.Context, func() (_ api.SavedBackup, err error) {
 		r, err = saveFullBackup(e, c, cl, secret)
-		return api.SavedBackup{Bytes: r.Bytes, Volumes: len(r.Volumes), Lacks: r.Lacks()}, err
+		return api.SavedBackup{Bytes: r.Bytes, Volumes: len(r.Volumes)}, err
 	})
 	if errors.Is(err, context.Canceled) {
 		fmt.Fprintln(e.Stderr, "Interrupted. No backup was made.")
@@ -132,7 +132,7 @@ func checkFullBackup(e *cmdenv.Env, c *cli.Context, in io.Reader) (err error) {
 		return err
 	case r.Manifest == nil:
 		fmt.Fprint(e.Stdout, "All checksums are correct. To check the content as well, add --key-file.\n")
-	case r.Err() != nil || len(r.Unsaved) > 0:
+	case r.Err() != nil:
 		fmt.Fprint(e.Stdout, "The data in the backup can be restored.\n", describeState(r.Manifest))
 	case len(r.LeftOut) > 0:
 		fmt.Fprint(e.Stdout, "The backup can be restored. It omits what is listed as \"Left out\".\n",

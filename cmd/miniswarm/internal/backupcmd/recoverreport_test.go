@@ -19,3 +19,15 @@ func TestRecoveryStepsMentionAuthorizedKeysOnlyIfNeeded(t *testing.T) {
 		}
 	}
 }
+
+func TestARecoveryFailsIfDataStaysBehind(t *testing.T) {
+	for report, fails := range map[string]bool{
+		`{"Missing": ["db"]}`: true, `{"Unsaved": ["/srv"]}`: true, `{"Namesakes": [{"Name": "db"}]}`: true,
+		`{"Inconsistent": ["db"]}`: true, `{"LeftOut": ["cache"]}`: false,
+	} {
+		var r backup.Restored
+		if err := json.Unmarshal([]byte(report), &r); err != nil || (incomplete(&r) != nil) != fails {
+			t.Errorf("%s: %v, %v", report, err, incomplete(&r))
+		}
+	}
+}

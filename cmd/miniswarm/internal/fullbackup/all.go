@@ -4,6 +4,7 @@ package fullbackup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -65,7 +66,7 @@ func All(ctx context.Context, cl client.APIClient, o Options) (Result, error) {
 	r := newRun(cl, o)
 	counted := &counter{w: dest}
 	if err = r.write(ctx, counted); err == nil {
-		r.result.Where, err = dest.keep(r.result.hasRequiredData())
+		r.result.Where, err = dest.keep(r.result.Err() == nil)
 	}
 	if err != nil && ctx.Err() != nil {
 		return Result{}, ctx.Err()
@@ -89,17 +90,20 @@ func (r *run) write(ctx context.Context, dest io.Writer) error {
 	for n := range snap.Nodes() {
 		r.unreachable[n.ID] = n.Status.State == swarm.NodeStateDown
 	}
-	plan := contents.Of(snap, r.findFacts(ctx, snap), r.Excluded...)
-	for _, text := range plan.Warnings {
-		r.warn(text)
+	facts, err := r.findFacts(ctx, snap)
+	if err != nil {
+		return err
 	}
+	plan := contents.Of(snap, facts, r.Excluded...)
 	r.result.Manifest, r.result.Taken = manifest, manifest.Taken
 	r.result.LeftOut, r.result.Missing, r.result.Excludes = plan.LeftOut, plan.Missing, plan.Excludes
-	r.result.Unsaved = append(r.result.Unsaved, plan.Unsaved...)
 	r.plan = plan
 	volumes, batches, err := r.inspect(ctx)
 	if err != nil {
 		return err
+	}
+	for _, text := range r.plan.Warnings {
+		r.warn(text)
 	}
 	if err := r.refuseIncomplete(); err != nil {
 		return err
@@ -115,9 +119,11 @@ func (r *run) write(ctx context.Context, dest io.Writer) error {
 	}
 	// Images come first, which leaves the garbage collection little time to remove one that the state names.
 	for _, b := range plan.Blobs {
-		lost := archive.Omission{What: "file " + b.Digest + " of an image"}
-		if err := r.recordMissing(ctx, r.saveBlob(ctx, b), lost); err != nil {
-			return err
+		if err := r.saveBlob(ctx, b); err != nil {
+			lost := archive.Omission{What: "file " + b.Digest + " of an image", Why: reason(err)}
+			if err := r.recordMissing(ctx, lost); err != nil {
+				return err
+			}
 		}
 	}
 	if err := r.saveBatches(ctx, batches); err != nil {
@@ -127,37 +133,31 @@ func (r *run) write(ctx context.Context, dest io.Writer) error {
 }
 
 func (r *run) writeEnd() error {
-	links := r.out.OutsideLinks()
-	r.result.LeftOut = append(r.result.LeftOut, links...)
 	return r.out.Close(archive.End{
-		Missing: r.result.Missing, Inconsistent: r.result.Inconsistent, LeftOut: links, Taken: r.result.VolumeTimes,
-		Unsaved: r.result.Unsaved,
+		Missing: r.result.Missing, Inconsistent: r.result.Inconsistent, Taken: r.result.VolumeTimes,
 	})
 }
 
 // recordMissing records the data that an error leaves out of the backup. It returns an error if the backup must be
 // aborted.
-func (r *run) recordMissing(ctx context.Context, err error, lost ...archive.Omission) error {
-	if err == nil {
-		return nil
+func (r *run) recordMissing(ctx context.Context, lost ...archive.Omission) error {
+	if err := cmp.Or(ctx.Err(), r.out.Err()); err != nil {
+		return err
 	}
-	if ctx.Err() != nil || r.out.Broken() {
-		return fmt.Errorf("cannot save %s: %w", lost[0].What, err)
+	if r.out.Broken() {
+		return fmt.Errorf("cannot save %s", screen.Plain(lost[0].String()))
 	}
-	for _, o := range lost {
-		o.Why = reason(err)
-		r.result.Missing = append(r.result.Missing, o)
-	}
+	r.result.Missing = append(r.result.Missing, lost...)
 	return r.refuseIncomplete()
 }
 
 // refuseIncomplete refuses to pass an incomplete backup to the --to-command program. A tool such as restic would treat
 // it as complete, and eventually expire the older backups that have the missing data.
 func (r *run) refuseIncomplete() error {
-	if r.Command == "" || r.KeepIncomplete || r.result.hasRequiredData() {
+	if r.Command == "" || r.KeepIncomplete || r.result.Err() == nil {
 		return nil
 	}
-	return advice.Add(r.result.missingErr(),
+	return advice.Add(r.result.Err(),
 		"To pass the rest to the program, add --keep-incomplete. It cannot tell such a backup from a complete one.")
 }
 

@@ -33,8 +33,8 @@ func Check(in io.Reader, secret backup.Secret) (Result, error) {
 		switch {
 		case err == io.EOF:
 			end := reader.End()
-			r.Volumes, r.VolumeTimes, r.Unsaved = reader.Volumes(), end.Taken, end.Unsaved
-			r.Missing, r.Inconsistent, r.LeftOut = end.Missing, end.Inconsistent, append(r.LeftOut, end.LeftOut...)
+			r.Volumes, r.VolumeTimes, r.LeftOut = reader.Volumes(), end.Taken, append(r.LeftOut, end.LeftOut...)
+			r.Missing, r.Inconsistent = append(end.Missing, end.Unsaved...), end.Inconsistent
 			return r, nil
 		case err != nil:
 			return Result{}, err

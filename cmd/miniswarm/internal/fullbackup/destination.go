@@ -10,7 +10,7 @@ import (
 // destination is where a full backup is written: a file, standard output, or the program of --to-command.
 type destination interface {
 	io.Writer
-	// keep commits the backup after its last byte. complete is false if it lacks data that it should have. keep returns
+	// keep commits the backup after its last byte. complete is false if it lacks data or is inconsistent. keep returns
 	// a name for where the backup is.
 	keep(complete bool) (string, error)
 	// discard takes back what was written, as far as that is possible. It does nothing after keep.

@@ -101,13 +101,6 @@ func (e *export) release(retry bool) {
 	}
 }
 
-func (all exports) firstError() (err error) {
-	for _, e := range all {
-		err = cmp.Or(err, e.err)
-	}
-	return err
-}
-
 func (all exports) close() {
 	for _, e := range all {
 		if e.link != nil {

@@ -2,22 +2,24 @@ package fullbackup
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/backup/contents"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 // findFacts asks the nodes for what the state does not say. Without a response, the plan assumes that a path has data.
-func (r *run) findFacts(ctx context.Context, snap *cluster.Snapshot) contents.Facts {
+func (r *run) findFacts(ctx context.Context, snap *cluster.Snapshot) (contents.Facts, error) {
 	images, paths := contents.Questions(snap)
-	declared, err := daemonclient.ImageVolumes(ctx, r.cl, images)
+	var declared map[string][]string
+	err := r.whenReachable(ctx, anyManager, func() (err error) {
+		declared, err = daemonclient.ImageVolumes(ctx, r.cl, images)
+		return err
+	})
 	if err != nil {
-		r.result.Unsaved = append(r.result.Unsaved, archive.Omission{
-			What: "any anonymous volumes that images declare", Why: "cannot list them: " + reason(err),
-		})
+		return contents.Facts{}, fmt.Errorf("cannot list the anonymous volumes that images declare: %w", err)
 	}
 	facts := contents.Facts{Declared: declared, Written: map[string][]string{}}
 	for s := range snap.Services() {
@@ -32,5 +34,5 @@ func (r *run) findFacts(ctx context.Context, snap *cluster.Snapshot) contents.Fa
 		response, _ := daemonclient.BindSources(ctx, r.cl, api.SourcesRequest{Paths: paths})
 		facts.Nodes = response.Nodes
 	}
-	return facts
+	return facts, nil
 }

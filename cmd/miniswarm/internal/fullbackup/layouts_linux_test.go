@@ -41,15 +41,15 @@ func layoutCount() int {
 
 // What a run counts, so that it cannot pass by refusing everything.
 const (
-	wholeBackup   = "whole backups"
-	partialBackup = "partial backups"
-	restored      = "recoveries"
-	moved         = "moves"
-	refusedMove   = "refused moves"
+	wholeBackup  = "whole backups"
+	failedBackup = "failed backups"
+	restored     = "recoveries"
+	moved        = "moves"
+	refusedMove  = "refused moves"
 )
 
 // Each file that a replica wrote through a mount is back after a move, and after a backup and recovery, unless the
-// command named it as left out.
+// command failed and named it.
 func TestWrittenFilesComeBack(t *testing.T) {
 	need.Root(t)
 	var mu sync.Mutex
@@ -73,7 +73,7 @@ func TestWrittenFilesComeBack(t *testing.T) {
 	}
 	must(t, seeds.Wait())
 	t.Log(totals)
-	for _, outcome := range []string{wholeBackup, partialBackup, restored, moved, refusedMove} {
+	for _, outcome := range []string{wholeBackup, failedBackup, restored, moved, refusedMove} {
 		if played >= 40 && totals[outcome] < played/20 {
 			t.Errorf("%d seeds have only %d %s, so they do not test that", played, totals[outcome], outcome)
 		}
@@ -84,26 +84,35 @@ func TestWrittenFilesComeBack(t *testing.T) {
 func TestWrittenFilesComeBackInRareLayouts(t *testing.T) {
 	need.Root(t)
 	const data, db, media, thumbs = "project/data", "project/data/db", "srv/media", "srv/media/thumbs"
+	const file = data + "/app.db"
 	service := func(stack, name string, m layoutMount) layoutService {
 		return layoutService{stack: stack, name: name, mounts: []layoutMount{m}}
 	}
 	app, database := service("shop", "app", layoutMount{path: data}), service("shop", "db", layoutMount{path: db})
 	for name, tc := range map[string]struct {
-		forms    map[string]form
-		services []layoutService
-		isWhole  bool
+		forms          map[string]form
+		services       []layoutService
+		isWhole, moves bool
 	}{
-		"a nested link to another disk": {forms: map[string]form{db: linkToDisk}, services: []layoutService{app, database}},
+		"a nested link to another disk": {forms: map[string]form{db: linkToDisk},
+			services: []layoutService{app, database}, isWhole: true, moves: true},
+		"a nested link to a file": {forms: map[string]form{file: linkToDisk},
+			services: []layoutService{app, service("shop", "db", layoutMount{path: file})}, isWhole: true, moves: true},
+		"a link within a link": {forms: map[string]form{db: relativeLinkOutside, db + "/wal": linkToDisk},
+			services: []layoutService{app, database, service("shop", "log", layoutMount{path: db + "/wal"})},
+			isWhole:  true, moves: true},
+		"a nested link whose target is mounted too": {forms: map[string]form{db: linkToDisk},
+			services: []layoutService{app, database, service("shop", "dump", layoutMount{path: "second-disk/project-data-db"})}},
 		"a link between two mounts": {forms: map[string]form{db: relativeLinkOutside},
 			services: []layoutService{app, service("shop", "db", layoutMount{path: db + "/wal"})}},
 		"a nested link of another stack": {forms: map[string]form{db: linkToDisk},
-			services: []layoutService{app, service("blog", "db", layoutMount{path: db})}},
+			services: []layoutService{app, service("blog", "db", layoutMount{path: db})}, isWhole: true},
 		"a nested link that stays inside": {forms: map[string]form{data: linkToDisk, db: relativeLinkBeside},
 			services: []layoutService{app, database}, isWhole: true},
 		"a nested link that names this machine's disk": {forms: map[string]form{data: linkToDisk, db: resolvedLinkBeside},
 			services: []layoutService{app, database}},
 		"a nested link that is only read": {forms: map[string]form{db: linkToDisk},
-			services: []layoutService{app, service("shop", "db", layoutMount{path: db, readOnly: true})}},
+			services: []layoutService{app, service("shop", "db", layoutMount{path: db, readOnly: true})}, isWhole: true},
 		"a nested link that is excluded": {forms: map[string]form{db: linkToDisk},
 			services: []layoutService{app, service("shop", "db", layoutMount{path: db, excluded: true})}, isWhole: true},
 		"a disk within a mount": {forms: map[string]form{db: disk}, services: []layoutService{app}, isWhole: true},
@@ -119,8 +128,8 @@ func TestWrittenFilesComeBackInRareLayouts(t *testing.T) {
 				l.late[path] = true
 			}
 			outcomes := playLayout(t, l, rand.New(rand.NewPCG(testseed.First(t), 0)))
-			if slices.Contains(outcomes, wholeBackup) != tc.isWhole {
-				t.Errorf("got %q, want a whole backup: %v", outcomes, tc.isWhole)
+			if slices.Contains(outcomes, wholeBackup) != tc.isWhole || tc.moves && !slices.Contains(outcomes, moved) {
+				t.Errorf("got %q, want a whole backup: %v, and a move: %v", outcomes, tc.isWhole, tc.moves)
 			}
 		})
 	}
@@ -137,16 +146,16 @@ func playLayout(t *testing.T, l layout, random *rand.Rand) (outcomes []string) {
 
 	file, result := c.backUp()
 	var lacks []string
-	for _, o := range slices.Concat(result.Unsaved, result.Missing) {
+	for _, o := range result.Missing {
 		lacks = append(lacks, o.String())
 	}
 	switch {
-	case len(lacks) == 0:
+	case result.Err() == nil:
 		outcomes = append(outcomes, wholeBackup)
 	case l.isOrdinary():
 		t.Errorf("the backup of an ordinary layout lacks %q", lacks)
 	default:
-		outcomes = append(outcomes, partialBackup)
+		outcomes = append(outcomes, failedBackup)
 	}
 	spare := newMachine(t, c.base)
 	isPrepared := spare.prepare(l, random)

@@ -29,8 +29,6 @@ type Result struct {
 	// Volumes are those that the backup has. LeftOut is not meant to be in it; Missing is, and makes it incomplete.
 	Volumes          []archive.Volume
 	LeftOut, Missing []archive.Omission
-	// Unsaved is as in [archive.End]. It makes the backup partial, which is no failure.
-	Unsaved []archive.Omission
 	// Inconsistent has the groups of volumes that should be from the same point in time, but are not. VolumeTimes has
 	// the time of each volume's data, by [archive.Volume.Dir].
 	Inconsistent []archive.Omission
@@ -39,29 +37,11 @@ type Result struct {
 	Excludes bool
 }
 
-// hasRequiredData reports whether the backup has all images and named volumes. It may still be partial or inconsistent.
-func (r Result) hasRequiredData() bool { return len(r.Missing) == 0 }
-
-// Lacks returns Unsaved as one line of bounded length, for the cluster's record.
-func (r Result) Lacks() string {
-	const maxListed = 5
-	var texts []string
-	for _, o := range r.Unsaved[:min(len(r.Unsaved), maxListed)] {
-		texts = append(texts, fmt.Sprintf("%.700s", strings.Join(strings.Fields(screen.Plain(o.String())), " ")))
-	}
-	if more := len(r.Unsaved) - maxListed; more > 0 {
-		texts = append(texts, fmt.Sprintf("%d more, which 'miniswarm backup --check' lists", more))
-	}
-	return strings.Join(texts, ". It also lacks ")
-}
-
 // Err says why a backup is incomplete or inconsistent, and is nil otherwise.
 func (r Result) Err() error {
-	return errors.Join(r.missingErr(),
-		listError("the backup is saved, but inconsistent; a database may not start from these volumes", r.Inconsistent))
+	return errors.Join(listError("the backup is incomplete; it lacks", r.Missing),
+		listError("the backup is inconsistent; a database may not start from these volumes", r.Inconsistent))
 }
-
-func (r Result) missingErr() error { return listError("the backup is incomplete; it lacks", r.Missing) }
 
 func listError(heading string, all []archive.Omission) error {
 	if len(all) == 0 {
@@ -72,7 +52,7 @@ func listError(heading string, all []archive.Omission) error {
 
 // Summarize is a short [Result.Describe]. It names no saved volume or registry image, and gives each reason once.
 func (r Result) Summarize() string {
-	short := Result{ImageBytes: r.ImageBytes, Unsaved: r.Unsaved}
+	short := Result{ImageBytes: r.ImageBytes}
 	byReason := map[string][]string{}
 	for _, o := range r.LeftOut {
 		if o.Why == contents.WhyRegistry {
@@ -101,9 +81,6 @@ func (r Result) Describe() string {
 		text.WriteString("\n")
 	}
 	text.WriteString(lines("  Left out  ", r.LeftOut))
-	if len(r.Unsaved) > 0 {
-		text.WriteString("Warning: the backup is partial. It lacks this data:\n" + lines("  ", r.Unsaved))
-	}
 	return text.String()
 }
 

@@ -1,7 +1,6 @@
 package fullbackup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,14 +14,14 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // This file saves the volumes of a full backup. A group has the volumes that must be from the same point in time. A
 // batch is the part of a group that can be exported together, with one export for each node (export.go). A volume that
-// is not saved is LeftOut if that is intended. Otherwise a named volume is Missing, which fails the backup, and other
-// data is Unsaved. So a group that cannot be saved together is taken apart, and its named volumes go on alone.
+// is not saved is LeftOut if that is intended. Otherwise it is Missing, which fails the backup.
 
 // inspect queries the nodes, and returns the volumes that can be read, ordered by batch. batches has the number of
 // volumes in each batch.
@@ -51,8 +50,7 @@ func (r *run) inspectGroup(ctx context.Context, group []archive.Volume) ([]archi
 	infos := volumeInfos{}
 	for _, v := range group {
 		if r.plan.Removed[v.NodeID] {
-			r.omit(v, "its node was removed; import the volume from a backup, start its service without it by "+
-				"'miniswarm service update --force', or exclude it")
+			r.omit(v, "its node was removed; import the volume from a backup")
 			continue
 		}
 		info, err := r.inspectVolume(ctx, v)
@@ -67,7 +65,7 @@ func (r *run) inspectGroup(ctx context.Context, group []archive.Volume) ([]archi
 		case r.plan.Devices[v.Name] && !isLocal: // the plan names it already
 		case !info.Exists:
 			r.omit(v, contents.WhyGone(v))
-		case info.Elsewhere && v.IsNamed():
+		case info.Elsewhere && v.IsNamed() && !(info.OnDisk && r.plan.IsWritten(v)):
 			r.result.LeftOut = append(r.result.LeftOut, contents.Omit(v,
 				"it uses a host directory that no stack lists, NFS or another driver"))
 		case unclear:
@@ -76,7 +74,7 @@ func (r *run) inspectGroup(ctx context.Context, group []archive.Volume) ([]archi
 		case info.Unsupported != "":
 			r.omit(v, info.Unsupported)
 		default:
-			r.result.Unsaved = append(r.result.Unsaved, r.plan.Uncopied(v, info.Directory)...)
+			r.result.Missing = append(r.result.Missing, r.plan.Uncopied(v, info)...)
 			v.Labels, v.Size = info.Labels, info.Bytes
 			found, infos[contents.PlaceOf(v)] = append(found, v), info
 		}
@@ -86,16 +84,11 @@ func (r *run) inspectGroup(ctx context.Context, group []archive.Volume) ([]archi
 
 // omit records a volume that should have been saved.
 func (r *run) omit(v archive.Volume, why string) {
-	if v.IsNamed() {
-		r.result.Missing = append(r.result.Missing, contents.Omit(v, why))
-	} else {
-		why += "; correct that and back up again, or, " + contents.HowToExclude(cmp.Or(v.Path, v.Target))
-		r.result.Unsaved = append(r.result.Unsaved, contents.Omit(v, why))
-	}
+	r.result.Missing = append(r.result.Missing, r.plan.Lack(v, why))
 }
 
 // batchesOf divides a group into batches, and records if that separates what belongs together.
-func (r *run) batchesOf(group []archive.Volume, infos volumeInfos) (batches [][]archive.Volume) {
+func (r *run) batchesOf(group []archive.Volume, infos volumeInfos) [][]archive.Volume {
 	hasWriters := false
 	nodes := map[string]volumecopy.Info{} // the sum of each node's volumes
 	for _, v := range group {
@@ -106,31 +99,14 @@ func (r *run) batchesOf(group []archive.Volume, infos volumeInfos) (batches [][]
 		nodes[v.NodeID] = info
 	}
 	parts, why := split(group, nodes)
-	if len(parts) <= 1 || !hasWriters {
-		return parts
-	}
-	if allNamed(group) {
+	if len(parts) > 1 && hasWriters {
 		r.result.Inconsistent = append(r.result.Inconsistent, archive.Omission{
-			What: "volumes " + strings.Join(locations(group), ", "), Why: "saved at different times, because " + why,
+			What: "volumes " + strings.Join(locations(group), ", "),
+			Why: "saved at different times, because " + why + ", or name those that need no backup in the label " +
+				settings.BackupExclude.Label,
 		})
-		return parts
 	}
-	r.recordSavedApart(group, why)
-	for _, part := range r.plan.Apart(group) {
-		batches = append(batches, r.batchesOf(part, infos)...)
-	}
-	return batches
-}
-
-func allNamed(volumes []archive.Volume) bool {
-	return !slices.ContainsFunc(volumes, func(v archive.Volume) bool { return !v.IsNamed() })
-}
-
-func (r *run) recordSavedApart(volumes []archive.Volume, why string) {
-	r.result.Unsaved = append(r.result.Unsaved, archive.Omission{
-		What: "a consistent copy of " + strings.Join(locations(volumes), ", "),
-		Why:  "they were saved at different times: " + why,
-	})
+	return parts
 }
 
 // split divides a group into the parts that its nodes can export together. The volumes of a node follow each other. If
@@ -190,9 +166,6 @@ func (r *run) saveVolumes(ctx context.Context, volumes []archive.Volume) error {
 		interrupted := r.readExports(ctx, all, attempt < maxAttempts)
 		all.close()
 		if interrupted == nil {
-			if failure := all.firstError(); failure != nil && !allNamed(volumes) {
-				return r.saveApart(ctx, volumes, failure)
-			}
 			return r.recordExports(ctx, all)
 		}
 		r.warn(fmt.Sprintf("Retrying %s after an interruption: %s", strings.Join(locations(volumes), ", "),
@@ -202,30 +175,6 @@ func (r *run) saveVolumes(ctx context.Context, volumes []archive.Volume) error {
 			return err
 		}
 	}
-}
-
-// saveApart saves what it can of a failed batch that has data outside named volumes. A node does not say which of the
-// volumes is the cause.
-func (r *run) saveApart(ctx context.Context, batch []archive.Volume, failure error) error {
-	batch, err := r.out.Discard(batch)
-	if err := cmp.Or(err, r.out.Err(), ctx.Err()); err != nil {
-		return err
-	}
-	if len(batch) == 1 {
-		r.warnUnread(batch, failure)
-		r.omit(batch[0], reason(failure))
-		return nil
-	}
-	before := len(r.result.Volumes)
-	for _, part := range r.plan.Apart(batch) {
-		if err := r.saveVolumes(ctx, part); err != nil {
-			return err
-		}
-	}
-	if saved := r.result.Volumes[before:]; len(saved) > 1 && !allNamed(saved) {
-		r.recordSavedApart(saved, reason(failure))
-	}
-	return nil
 }
 
 // readExports returns an error only if the batch should be retried. Other errors stay in their exports.
@@ -271,18 +220,17 @@ func (r *run) recordExport(ctx context.Context, e *export) error {
 	if completesTenth := 10*read/all > 10*(read-saved)/all; completesTenth {
 		fmt.Fprintf(r.Stderr, "Read %d of %s.\n", read, plural.Count(all, "volume"))
 	}
-	if e.err != nil && ctx.Err() == nil {
-		r.warnUnread(volumes[saved:], e.err)
+	if e.err == nil {
+		return nil
+	}
+	if ctx.Err() == nil {
+		r.warn("Cannot save " + plural.FirstFew(locations(volumes[saved:]), 1) + ": " + reason(e.err))
 	}
 	var lost []archive.Omission
 	for _, v := range volumes[saved:] {
-		lost = append(lost, contents.Omit(v, ""))
+		lost = append(lost, r.plan.Lack(v, reason(e.err)))
 	}
-	return r.recordMissing(ctx, e.err, lost...)
-}
-
-func (r *run) warnUnread(volumes []archive.Volume, err error) {
-	r.warn("Cannot save " + plural.FirstFew(locations(volumes), 1) + ": " + reason(err))
+	return r.recordMissing(ctx, lost...)
 }
 
 func locations(volumes []archive.Volume) (all []string) {

@@ -68,11 +68,6 @@ func manager() http.Handler {
 			if name != "busy" {
 				_ = out.WriteHeader(&tar.Header{Name: "./", Typeflag: tar.TypeDir})
 			}
-			if strings.HasSuffix(name, "links") {
-				for _, target := range []string{"../inside", "../..", "/mnt", "/var/run/mysqld/mysqld.sock", "/dev/null"} {
-					_ = out.WriteHeader(&tar.Header{Name: "./d/l", Typeflag: tar.TypeSymlink, Linkname: target})
-				}
-			}
 			if failsOnce(name, "midway") || name == "flapping" {
 				return
 			}
@@ -109,14 +104,14 @@ func TestABackupOfTenStacksFitsOnOneScreen(t *testing.T) {
 		r.result.LeftOut = append(r.result.LeftOut, archive.Omission{What: fmt.Sprint("app:", i), Why: contents.WhyRegistry},
 			archive.Omission{What: fmt.Sprint("/conf", i), Why: "on the host"})
 	}
-	r.result.ImageBytes, r.result.Unsaved = 1, []archive.Omission{{What: "/photos"}}
+	r.result.ImageBytes = 1
 	volumes, batches, _ := r.inspect(t.Context())
 	r.out, _ = archive.NewWriter(new(bytes.Buffer), "a passphrase", archive.Index{Volumes: volumes}, true)
 	err := r.saveBatches(t.Context(), batches)
 	const stateLines = 4 // which the command adds
 	text := said.String() + r.result.Summarize()
 	rows := len(regexp.MustCompile(`.{1,80}\n?|\n`).FindAllString(text, -1))
-	for part, n := range map[string]int{"30 of 60": 1, "60 of 60": 1, "/conf2 and 27 more": 1, "/photos": 1, "app:": 0} {
+	for part, n := range map[string]int{"30 of 60": 1, "60 of 60": 1, "/conf2 and 27 more": 1, "app:": 0} {
 		if err != nil || rows+stateLines > 24 || strings.Count(text, part) != n {
 			t.Fatalf("%v; want %q %d times in 24 lines:\n%s", err, part, n, text)
 		}
@@ -157,14 +152,14 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		checked, err := Check(&file, backup.Secret{})
 		var missing []string
 		for _, o := range checked.Missing {
-			if o.Volume == "busy" && !strings.Contains(said.String(), o.Why) {
+			if o.Volume == "busy" && !strings.Contains(said.String(), "it did not keep still") {
 				t.Errorf("%s: no warning while reading: %s", groups, &said)
 			}
 			if missing = append(missing, o.Volume); strings.Contains(o.Why, "upgrade") {
 				missing = append(missing, "(upgrade)")
 			}
 		}
-		inconsistent := checked.hasRequiredData() && checked.Err() != nil
+		inconsistent := len(checked.Inconsistent) > 0
 		text := fmt.Sprint(batches, names(checked.Volumes), missing, err, inconsistent)
 		for _, v := range checked.Volumes {
 			if strings.Contains(v.Dir, "~") {
@@ -173,9 +168,6 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		}
 		for _, o := range checked.LeftOut {
 			text += " " + o.What
-		}
-		for _, o := range checked.Unsaved {
-			text += " lacks " + cmp.Or(o.Volume, o.What)
 		}
 		return text
 	}
@@ -195,21 +187,20 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		{"db1+db2@v0.5+log1", Options{}, "[2 1] [db1 log1 db2] [] <nil> true"},
 		{"db1+log1+wal1+db2@b", Options{}, "[3 1] [db1 log1 wal1 db2] [] <nil> true"},
 		{"db1+busy@b+moved@c+down@d+db2@e", Options{}, "[4] [db1 db2] [down busy moved] <nil> false"},
-		{"db1+db2@v0.5", Options{Command: "restic"}, "[1 1] [db1 db2] [] <nil> true"},
+		{"db1+db2@v0.5", Options{Command: "restic"}, "no backup"},
+		{"db1+db2@v0.5", Options{Command: "restic", KeepIncomplete: true}, "[1 1] [db1 db2] [] <nil> true"},
 		{"static1+static2@v0.5", Options{}, "[1 1] [static1 static2] [] <nil> false"},
-		{"links+db", Options{}, "[2] [links db] [] <nil> false data behind 2 symbolic links in volume links on a"},
 		{"electing db+early@b", Options{Command: "restic"}, "[1 2] [electing db early] [] <nil> false"},
-		{"web links+midway@b+db@c", Options{Command: "restic"}, "[1 3] [web links midway db] [] <nil> false " +
-			"volumes/links~retry/ volumes/midway~retry/ data behind 2 symbolic links in volume links on a"},
+		{"web log+midway@b+db@c", Options{Command: "restic"}, "[1 3] [web log midway db] [] <nil> false " +
+			"volumes/log~retry/ volumes/midway~retry/"},
 		// Names that begin with a slash are host directories.
 		{"db+/dir", Options{}, "[2] [db dir] [] <nil> false"},
-		{"db+/down@d+/hidden+/gone+/lost@lost", Options{Command: "restic"},
-			"[1] [db] [] <nil> false lacks down lacks hidden lacks gone lacks lost"},
-		{"db+/cut web", Options{Command: "restic"}, "[2 1] [db web] [] <nil> false volumes/db~retry/ lacks cut"},
-		{"/flapping web", Options{Command: "restic"}, "[1 1] [web] [] <nil> false lacks flapping"},
-		{"/busy+db+/dir", Options{Command: "restic"},
-			"[3] [db dir] [] <nil> false lacks busy lacks a consistent copy of db on a, dir on a"},
-		{"db+/dir@v0.5", Options{}, "[1 1] [db dir] [] <nil> false lacks a consistent copy of db on a, dir on v0.5"},
+		{"db+/down@d+/hidden+/gone+/lost@lost", Options{}, "[1] [db] [down hidden gone lost] <nil> false"},
+		{"db+/down@d", Options{Command: "restic"}, "no backup"},
+		{"db+/cut web", Options{Command: "restic"}, "no backup"},
+		{"/flapping web", Options{Command: "restic"}, "no backup"},
+		{"/busy+db web", Options{}, "[2 1] [web] [busy db] <nil> false"},
+		{"db+/dir@v0.5", Options{}, "[1 1] [db dir] [] <nil> true"},
 		{"busy+/dir", Options{Command: "restic"}, "no backup"},
 		{"flapping web", Options{}, "no backup"},
 		{"cut web", Options{}, "no backup"},
@@ -222,5 +213,19 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 				t.Errorf("got %s, want %s", got, c.want)
 			}
 		})
+	}
+}
+
+func TestAPartialBackupOfAnEarlierReleaseIsIncomplete(t *testing.T) {
+	var file bytes.Buffer
+	out, err := archive.NewWriter(&file, "a passphrase", archive.Index{}, true)
+	if err == nil {
+		err = out.Close(archive.End{Unsaved: []archive.Omission{{What: "/photos"}}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r, err := Check(&file, backup.Secret{}); err != nil || len(r.Missing) != 1 || r.Err() == nil {
+		t.Errorf("got %+v, %v", r, err)
 	}
 }

@@ -94,7 +94,7 @@ func TestDataColumn(t *testing.T) {
 		{[]edit{host, listed(false)}, "/d: host path /srv/d, separate on each node, in backups", false},
 		{[]edit{host, listed(false), func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts[0].ReadOnly = true }},
 			"/d: host path /srv/d, read-only, in backups", false},
-		{[]edit{host, listed(true)}, "/d: host path /srv/d, separate on each node, not in backups", false},
+		{[]edit{host, listed(true)}, "/d: host path /srv/d, separate on each node, in backups", false},
 		{[]edit{mounts(mount.TypeBind, "/var/run/docker.sock", "/sock")}, "none declared", false},
 	} {
 		row := preview(t, c.edits...)
