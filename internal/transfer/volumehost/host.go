@@ -54,6 +54,7 @@ type Host struct {
 	hostData     atomic.Pointer[[]cluster.HostData]
 	registerDue  wakeup.Signal
 	disks        dataDisks
+	known        knownContainers
 }
 
 // New returns a host that notes paused containers and data disks in stateDir.
@@ -115,6 +116,7 @@ func (c *conversation) serve() (a volumecopy.Response, err error) {
 	if c.disk, err = findDisk(c.ctx, c.engine); err != nil {
 		return a, err
 	}
+	c.known.setDisk(c.disk)
 	c.place = c.disk.place(c.req.Volume)
 	if op != volumecopy.OpExport {
 		c.disk = c.disk.stagingFor(c.hostPath(c.req.Volume).Path)

@@ -158,7 +158,7 @@ func (u user) active() bool { return u.Running && !u.state.Restarting }
 
 // users returns the containers that mount one of the volumes, by its name or by its path. Those that run come first.
 func (h *Host) users(ctx context.Context, volumes ...volume) (users []user, err error) {
-	all, err := h.engine.AllContainers(ctx)
+	all, err := h.containers(ctx)
 	if err != nil {
 		return nil, err
 	}
