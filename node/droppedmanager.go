@@ -1,15 +1,42 @@
 package node
 
 import (
+	"context"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/node/internal/recovery"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
 // The cluster's epoch is a number that grows with every recovery; see cluster.NextEpoch. A removed manager compares
 // epochs to tell an ordinary demotion from a recovery that has left it out.
+
+// isLeftOut reports whether a manager has ended because of a recovery, and not of a demotion. Unless the agent has
+// followed the recovered cluster already, one of the other managers has refused it, and knows.
+func (m *membership) isLeftOut(search *recoverySearch) bool {
+	peers := make(map[string]string)
+	for _, member := range search.members {
+		peers[member.NodeID] = member.Addr
+	}
+	m.mu.Lock()
+	hasFollowed := m.state.Epoch > search.epoch
+	m.mu.Unlock()
+	return hasFollowed || m.askForRecovery(context.Background(), search, peers) != "" // each query has a timeout
+}
+
+// keepManager saves the files of a manager that a recovery has left out, because its log may be the newer one.
+func (m *membership) keepManager() error {
+	if err := recovery.KeepManager(m.node.cfg.StateDir); err != nil {
+		return err
+	}
+	m.logger.Warn("kept this former manager's data",
+		"dir", filepath.Join(m.node.cfg.StateDir, recovery.FormerManagerDir),
+		"todo", "the directory contains secrets: delete it once you are sure that the recovered cluster lacks nothing")
+	return nil
+}
 
 // saveRemovalEpoch saves the epoch in which the other managers removed this manager. The node was either demoted, or
 // the cluster was recovered without it. The difference shows when the agent hears the cluster's present epoch.

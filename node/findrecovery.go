@@ -41,7 +41,7 @@ type recoverySearch struct {
 	opened  time.Time // when the manager started
 	// lost says that the manager has no leader, or that another manager has told it that it was removed.
 	lost bool
-	// removed says that the manager has ended, so it has no log to lose.
+	// removed says that the manager has ended, so it has no cluster to give up.
 	removed bool
 }
 
@@ -111,7 +111,7 @@ func (n *Node) followRecoveries(ctx context.Context) {
 			continue
 		}
 		if addr := m.findRecovery(ctx); addr != "" && n.current() == m {
-			if err := n.rejoin(ctx, m, addr, true); err != nil && ctx.Err() == nil {
+			if err := n.rejoin(ctx, m, addr); err != nil && ctx.Err() == nil {
 				n.cfg.Logger.Warn("cannot join the recovered cluster", "addr", addr, "err", err,
 					"todo", "the daemon retries; if this persists, see docs/recovery.md, Old managers that return")
 				pause = retrySearchPause
@@ -137,13 +137,18 @@ func (m *membership) findRecovery(ctx context.Context) string {
 	if search == nil {
 		return ""
 	}
+	_, port, _ := net.SplitHostPort(m.state.AdvertiseAddr)
+	return m.askForRecovery(ctx, search, search.candidates(port, time.Now()))
+}
+
+// askForRecovery returns that of the addresses, by node id, which has a recovery to follow, or "".
+func (m *membership) askForRecovery(ctx context.Context, search *recoverySearch, addrs map[string]string) string {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var found atomic.Value
 	var asking errgroup.Group
 	asking.SetLimit(searchWidth)
-	_, port, _ := net.SplitHostPort(m.state.AdvertiseAddr)
-	for id, addr := range search.candidates(port, time.Now()) {
+	for id, addr := range addrs {
 		if addr == m.state.AdvertiseAddr {
 			continue
 		}

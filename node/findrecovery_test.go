@@ -47,20 +47,53 @@ func TestReturningManagerFindsTheRecoveredCluster(t *testing.T) {
 			must(t, err)
 			awaitWorkerAfterRecovery(t, worker, c.restart(0))
 
-			// What the backup lacks comes back by the steps in docs/recovery.md.
 			c.stop(managers)
+			c.returnToFormerData(0, "later")
+		})
+	}
+}
+
+// returnToFormerData follows the steps in docs/recovery.md, and expects a config that the recovered cluster lacked.
+func (c *testCluster) returnToFormerData(i int, config string) {
+	t, dir := c.t, c.nodes[i].cfg.StateDir
+	t.Helper()
+	c.stop(i)
+	for _, name := range []string{"raft", "raft.key", "certificates", "state.json"} {
+		must(t, os.RemoveAll(filepath.Join(dir, name)))
+		must(t, os.Rename(filepath.Join(dir, "manager.former", name), filepath.Join(dir, name)))
+	}
+	n := c.restart(i)
+	_, err := n.Recover(t.Context(), backup.RecoverRequest{Force: true}, nil)
+	must(t, err)
+	if snapshot(t, n).Config(config) == nil {
+		t.Error("the config that is newer than the backup is lost")
+	}
+}
+
+func TestOldManagerKeepsItsNewerLog(t *testing.T) {
+	t.Parallel()
+	for name, managers := range map[string]int{"rejoin": 1, "recovery on a former peer": 2} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, key := newTestCluster(t, managers, 0), backup.NewRecoveryKey()
+			data := backUp(t, c.nodes[0], key)
+			c.write("later") // a majority of one or two managers includes the first
 			c.stop(0)
-			dir := first.cfg.StateDir
-			for _, name := range []string{"raft", "raft.key", "certificates", "state.json"} {
-				must(t, os.RemoveAll(filepath.Join(dir, name)))
-				must(t, os.Rename(filepath.Join(dir, "manager.former", name), filepath.Join(dir, name)))
+			req := backup.RecoverRequest{FromBackup: true, Secret: key.Text(), Force: true}
+			if managers == 1 {
+				c.addDaemon()
+				req.AdvertiseAddr, req.ListenAddr = "127.0.0.1", freePort(t)
 			}
-			first = c.restart(0)
-			_, err = first.Recover(t.Context(), backup.RecoverRequest{Force: true}, nil)
+			r, err := c.nodes[1].Recover(t.Context(), req, bytes.NewReader(data))
 			must(t, err)
-			if snapshot(t, first).Config("later") == nil {
-				t.Error("the config that is newer than the backup is lost")
+			old := c.restart(0)
+			if managers == 1 {
+				wait.For(t, "old manager that leads its own cluster", func() bool { return hasConfig(t, old, "later") })
+				must(t, old.Rejoin(t.Context(), r.Addr))
 			}
+			awaitWorkerAfterRecovery(t, c.nodes[1], old)
+			c.stop(1)
+			c.returnToFormerData(0, "later")
 		})
 	}
 }

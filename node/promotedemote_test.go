@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -76,6 +77,9 @@ func TestWorkerIsPromotedAndDemoted(t *testing.T) {
 			st, err := statedir.Load(worker.cfg.StateDir)
 			return err == nil && st.RaftID == 0 && st.Managed == nil && isGone(before.raftDir())
 		})
+		if !isGone(filepath.Join(worker.cfg.StateDir, "manager.former")) {
+			t.Error("a demoted manager has kept the cluster's secrets")
+		}
 		// The certificate may have the new role before the session names it.
 		wait.For(t, "worker that refuses control as a worker", func() bool {
 			_, err := worker.Control()

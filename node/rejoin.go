@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -18,7 +17,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
-	"github.com/miniswarm/miniswarm/node/internal/recovery"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
@@ -56,11 +54,11 @@ func (m *membership) interrupted() error {
 //
 // A manager becomes a worker if the cluster at that address is a later recovery of its own cluster.
 func (n *Node) Rejoin(ctx context.Context, addr string) error {
-	return n.rejoin(ctx, n.current(), addr, false)
+	return n.rejoin(ctx, n.current(), addr)
 }
 
-// rejoin is Rejoin for the membership m. If keep is set, a manager that becomes a worker keeps a copy of its data.
-func (n *Node) rejoin(ctx context.Context, m *membership, addr string, keep bool) error {
+// rejoin is Rejoin for the membership m.
+func (n *Node) rejoin(ctx context.Context, m *membership, addr string) error {
 	switch {
 	case m == nil && n.inCluster():
 		return apierror.Unavailable("this node is part of a cluster, but is still starting or has failed to start: " +
@@ -77,7 +75,7 @@ func (n *Node) rejoin(ctx context.Context, m *membership, addr string, keep bool
 	ctx, cancel := context.WithTimeout(ctx, rejoinTimeout)
 	defer cancel()
 	if lm := m.manager(); lm != nil {
-		if m, err = n.rejoinManager(ctx, m, lm, addr, keep); err != nil {
+		if m, err = n.rejoinManager(ctx, m, lm, addr); err != nil {
 			return err
 		}
 	}
@@ -116,9 +114,7 @@ func explainNoResponse(err error) error {
 // rejoinManager compares the epoch of the cluster at addr with that of this manager's cluster. If it is the same
 // cluster, the managers get to know each other. If it is a later recovery, this manager ends, and rejoinManager
 // returns the membership that continues as a worker.
-func (n *Node) rejoinManager(
-	ctx context.Context, m *membership, lm *localManager, addr string, keep bool,
-) (*membership, error) {
+func (n *Node) rejoinManager(ctx context.Context, m *membership, lm *localManager, addr string) (*membership, error) {
 	epoch, err := n.askEpoch(ctx, "", addr)
 	if err != nil {
 		return nil, apierror.Unavailable("cannot rejoin through the manager at %s: %v", addr, explainNoResponse(err))
@@ -130,7 +126,7 @@ func (n *Node) rejoinManager(
 	if known && epoch < own {
 		return nil, apierror.Conflict("rejoin must run on the other machine: this node has the recovered cluster, "+
 			"and %[1]s still has the one from before the recovery. On %[1]s, run 'miniswarm rejoin %[2]s'; "+
-			"that discards the changes made there since the recovery", addr, m.state.AdvertiseAddr)
+			"the cluster then lacks the changes made there since the recovery", addr, m.state.AdvertiseAddr)
 	}
 	n.changing.Lock()
 	defer n.changing.Unlock()
@@ -144,14 +140,8 @@ func (n *Node) rejoinManager(
 		"addr", addr, "recovered", cluster.EpochTime(epoch),
 		"todo", "nothing: this manager becomes a worker of that cluster; "+
 			"to make it a manager again, run 'miniswarm node promote NODE' on a manager")
-	if keep {
-		if err := recovery.KeepManager(n.cfg.StateDir); err != nil {
-			return nil, errors.Join(err, m.close(), n.startAgain())
-		}
-		n.cfg.Logger.Warn("kept this former manager's data",
-			"dir", filepath.Join(n.cfg.StateDir, recovery.FormerManagerDir),
-			"todo", "the directory contains secrets: delete it once you are sure "+
-				"that the recovered cluster lacks nothing")
+	if err := m.keepManager(); err != nil {
+		return nil, errors.Join(err, m.close(), n.startAgain())
 	}
 	// The epoch is saved first: from now on this node does not follow the former managers. The present ones issue its
 	// certificate as a worker.

@@ -86,9 +86,15 @@ func (m machine) Open(response *protocol.JoinResponse) (*localManager, error) {
 // Removed is called after the Raft group has removed this manager. It keeps what is needed to tell a demotion from a
 // recovery that has left this manager out (findrecovery.go).
 func (m machine) Removed(lm *localManager) {
-	m.saveRemovalEpoch(lm)
 	search := lm.recoverySearch(true)
 	search.removed = true
+	if _, hasData := lm.store.Epoch(); hasData && m.isLeftOut(search) {
+		if err := m.keepManager(); err != nil {
+			m.logger.Warn("cannot keep this former manager's data", "err", err,
+				"todo", "check that the state directory has space and is writable")
+		}
+	}
+	m.saveRemovalEpoch(lm)
 	m.removed.Store(search)
 }
 

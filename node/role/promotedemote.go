@@ -175,7 +175,9 @@ func (s *Supervisor[P]) Run(ctx context.Context) error {
 		}
 		err := s.runParts(ctx, parts)
 		switch {
-		case ctx.Err() != nil || errors.Is(err, errDemoted):
+		case ctx.Err() != nil:
+		case errors.Is(err, errDemoted): // the certificate can tell of the removal before the group does
+			s.cfg.Machine.Removed(parts)
 		case errors.Is(err, raftstore.ErrRemoved):
 			s.cfg.Logger.Warn("no longer one of the managers", "node", s.cfg.NodeID,
 				"todo", "nothing: this manager was demoted or left out of a recovery, and becomes a worker; "+

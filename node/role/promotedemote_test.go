@@ -346,7 +346,9 @@ var demotions = []scenario{
 		first: true,
 		takes: map[string]time.Duration{"end": 2 * time.Second},
 		play:  func(m *fakeMachine) { m.certify(worker); m.recordParts(); m.wait(time.Minute); m.recordParts() },
-		want:  []string{"0s run 1", "0s end 1: this node is a worker now", "0s no parts", "2s retire", "60s no parts"},
+		want: []string{
+			"0s run 1", "0s end 1: this node is a worker now", "0s no parts", "2s removed 1", "2s retire", "60s no parts",
+		},
 	}, {
 		name:  "promoted again before the parts have ended: a new membership",
 		role:  manager,
@@ -359,7 +361,7 @@ var demotions = []scenario{
 			m.recordParts()
 			m.wait(time.Second)
 		},
-		want: slices.Concat([]string{"0s run 1", "0s end 1: this node is a worker now", "1s no parts"},
+		want: slices.Concat([]string{"0s run 1", "0s end 1: this node is a worker now", "1s no parts", "2s removed 1"},
 			promotion("2s", 11), []string{"2s end 11: daemon stops"}),
 	}, {
 		name:  "demoted and promoted while the replica opens",
@@ -376,7 +378,7 @@ var demotions = []scenario{
 		play:  func(m *fakeMachine) { m.certify(worker); m.wait(time.Minute) },
 		want: []string{
 			"0s join", "2s forget", "2s note 11", "2s open 11", "2s run 11", "2s end 11: this node is a worker now",
-			"2s retire",
+			"2s removed 11", "2s retire",
 		},
 	}, {
 		name:  "removed, and a worker with the next certificate",

@@ -155,6 +155,12 @@ func TestRecover(t *testing.T) {
 		t.Error(err)
 	}
 	c.waitNodeState(t, survivor, "Ready")
+	for _, host := range []string{kept, survivor} { // their logs may have changes that the recoveries lack
+		logs, _ := filepath.Glob(filepath.Join(c.Dir(), host, "miniswarm", "manager.former", "raft", "*"))
+		if len(logs) == 0 {
+			t.Errorf("%s has deleted its log", host)
+		}
+	}
 	expectSameContainers(t, now2, c.waitRunning(t, "w", 8))
 	eventually(t, "every container has a task", stepTimeout, func() error { return c.checkContainers(ctx) })
 	c.waitReachable(t, 1)

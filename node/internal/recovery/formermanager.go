@@ -14,14 +14,17 @@ import (
 // A manager that learns that the cluster was recovered without it steps down and becomes a worker. This file saves its
 // Raft log, keys and images first, in case they have data that the recovered cluster lacks.
 
-// FormerManagerDir has the files of a manager that has stepped down automatically after a recovery elsewhere.
+// FormerManagerDir has the files of a manager that has stepped down after a recovery elsewhere.
 const FormerManagerDir = "manager.former"
 
 // KeepManager saves all that this machine's manager needs to start again, because its log may be newer than the backup
-// that was recovered. The manager must have ended. Only the latest copy is kept.
+// that was recovered. The manager must have ended. An earlier copy is set aside.
 func KeepManager(stateDir string) error {
 	dir := filepath.Join(stateDir, FormerManagerDir)
-	err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700), statedir.SyncParent(dir))
+	if err := setAside(dir); err != nil {
+		return fmt.Errorf("cannot set the earlier copy of this manager's data aside: %w", err)
+	}
+	err := errors.Join(os.Mkdir(dir, 0o700), statedir.SyncParent(dir))
 	for _, name := range replacedNames {
 		if err == nil {
 			err = linkTree(stateDir, dir, name)
@@ -31,7 +34,7 @@ func KeepManager(stateDir string) error {
 		err = linkImages(stateDir, dir)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot keep a copy of this manager's data: %w", err)
+		return fmt.Errorf("cannot keep a copy of this manager's data: %w", errors.Join(err, os.RemoveAll(dir)))
 	}
 	return nil
 }

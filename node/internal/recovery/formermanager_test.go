@@ -24,3 +24,22 @@ func TestFormerManagerKeepsItsImages(t *testing.T) {
 		t.Errorf("the copy has %q: %v", got, err)
 	}
 }
+
+func TestEarlierCopyOfAManagerIsSetAside(t *testing.T) {
+	dir := t.TempDir()
+	for _, content := range []string{"first", "second"} {
+		var err error
+		for _, name := range replacedNames {
+			path := filepath.Join(dir, name)
+			err = errors.Join(err, os.RemoveAll(path), os.WriteFile(path, []byte(content), 0o600))
+		}
+		if err := errors.Join(err, KeepManager(dir)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for parent, want := range map[string]string{AsideDir + "/1": "first", ".": "second"} {
+		if got, err := os.ReadFile(filepath.Join(dir, parent, FormerManagerDir, statedir.RaftDir)); string(got) != want {
+			t.Errorf("the copy in %s has %q: %v", parent, got, err)
+		}
+	}
+}

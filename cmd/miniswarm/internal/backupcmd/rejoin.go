@@ -22,8 +22,8 @@ func RejoinCommand(e *cmdenv.Env) *cli.Command {
 		Description: `Use it on a node that cannot find its managers, because all their addresses have
 changed or because the cluster was recovered on another machine. HOST is any
 manager. The node needs no token, and its containers keep running. A node that
-was a manager before the recovery becomes a worker, and deletes its copy of the
-cluster's data.`,
+was a manager before the recovery becomes a worker, and keeps its copy of the
+cluster's data in /var/lib/miniswarm/manager.former.`,
 		UsageText: "miniswarm rejoin 192.168.1.17",
 		Action: func(c *cli.Context) error {
 			if c.NArg() != 1 {
