@@ -34,6 +34,7 @@ func (a *Agent) pathFacts(ctx context.Context, q api.PathQuery) map[string]*api.
 		info, err := os.Stat(path)
 		if err == nil && info.Mode().IsRegular() {
 			facts.SharedFile = isOnSharedFileSystem(path)
+			facts.SQLite = info.Size() > 0 && projectfiles.HasSQLiteHeader(path) // reading may block in /proc
 			facts.File, facts.Bytes, facts.Small = !facts.SharedFile, info.Size(), info.Size() <= hostdata.LargeSize
 		}
 		if err == nil && info.IsDir() && slices.Contains(q.Measure, path) {

@@ -34,3 +34,15 @@ func TestMeasuringIsBounded(t *testing.T) {
 		t.Error("a large directory is small")
 	}
 }
+
+func TestSQLiteFileIsKnownByItsHeader(t *testing.T) {
+	for content, want := range map[string]bool{"SQLite format 3\x00pages": true, "SQLite format 3": false, "": false} {
+		file := t.TempDir() + "/file"
+		if err := os.WriteFile(file, []byte(content), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if facts := new(Agent).pathFacts(t.Context(), api.PathQuery{Paths: []string{file}})[file]; facts.SQLite != want {
+			t.Errorf("%q: %+v", content, facts)
+		}
+	}
+}

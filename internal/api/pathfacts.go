@@ -13,6 +13,8 @@ type PathFacts struct {
 	Kind PathKind
 	// File is set for a regular file on a local file system, and SharedFile for one on a network or FUSE file system.
 	File, SharedFile bool `json:",omitempty"`
+	// SQLite is set for a file with the header of a SQLite database, from 0.11.
+	SQLite bool `json:",omitempty"`
 	// Registered is set if the path has a volume's name, although miniswarm did not create it.
 	Registered bool `json:",omitempty"`
 	// ID tells this file or directory from its copies.

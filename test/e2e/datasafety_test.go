@@ -103,6 +103,22 @@ func TestDeploymentsRefuseToShareData(t *testing.T) {
 	c.deployFrom(t, blog, file("postgres", 8082), 0, "--dry-run", "docker")
 	c.deployFrom(t, "/etc/ci/docker", file("postgres", 8081), 0, "--dry-run")
 	c.deployFrom(t, shop, file("pg", 8081), 0, "--prune")
+
+	t.Run("SQLite file", func(t *testing.T) {
+		const notes = "/etc/notes"
+		c.runScript(t, "vm1", `mkdir -p /etc/notes/data; cd /etc/notes; touch new.db; echo other >bolt.db
+			printf 'SQLite format 3\0' | tee state data/state >/etc/state`)
+		mounts := func(list string) string {
+			return fmt.Sprintf("services: {app: {image: '%s:1', volumes: [%s]}}", c.witness, list)
+		}
+		for _, source := range []string{"./state", "/etc/state", "./new.db", "/etc/missing.sqlite"} {
+			for _, flags := range [][]string{nil, {"--send-files"}} {
+				out := c.deployFrom(t, notes, mounts(source+":/app/db/file"), 1, flags...)
+				expectParts(t, out, source+" is mounted as a single database file", "at /app/db,", "Nothing was")
+			}
+		}
+		c.deployFrom(t, notes, mounts("./data:/app/db, ./state:/state:ro, ./bolt.db:/bolt.db"), 0)
+	})
 }
 
 func TestTwoDrainsAtOnce(t *testing.T) {

@@ -39,7 +39,7 @@ volumes: {files: {}}
 			"media/media/thumbs/file; do file=$(root shop_${f%%/*})/${f#*/}; "
 	)
 	run("vm1", `$M init --advertise-addr eth0 >/dev/null; echo 'a passphrase' >key
-		mkdir -p /etc/app/data/v2 /etc/disk; mount -t tmpfs tmpfs /etc/disk; mkdir /etc/disk/db; touch /etc/disk/real.db
+		mkdir -p /etc/app/data/v2 /etc/disk; mount -t tmpfs tmpfs /etc/disk; mkdir /etc/disk/db; echo >/etc/disk/real.db
 		ln -s /etc/disk/db /etc/app/data/db; ln -s v2 /etc/app/data/current; ln -s ../disk/real.db /etc/app/state.db
 		cp `+compose+` /etc/app; `+deploy+`
 		mkdir /etc/media/thumbs; mount -t tmpfs tmpfs /etc/media/thumbs; $M service update -q --force shop_media

@@ -85,6 +85,7 @@ func (p *Project) Decide(nodes api.SourcesResponse) *Plan {
 			d = decision{} // no task needs the source yet
 		}
 		d.bind = b
+		plan.checkJournal(&d)
 		plan.decisions = append(plan.decisions, d)
 	}
 	plan.nestVolumes()

@@ -39,7 +39,7 @@ func (w *world) addFacts(n *api.NodeSources, q api.SourcesRequest) {
 		}
 		n.Facts[p] = api.PathFacts{
 			Kind: n.Kinds[p], File: isFile, Small: p != "/p/big", Registered: w.moves != nil, Digest: w.digests[p],
-			ID: w.fileIDs[n.ID],
+			ID: w.fileIDs[n.ID], Bytes: map[bool]int64{true: 1}[path.Ext(p) == ".db"], // an empty one would be refused
 		}
 	}
 }
@@ -224,7 +224,7 @@ func TestEditsOfAnOutdatedAbsolutePath(t *testing.T) {
 func TestAWritableFileOnTheServerPinsItsService(t *testing.T) {
 	for source, pins := range map[string]bool{"./a.db": true, "./a.db:ro": false, "./a.conf": false} {
 		w := newServer()
-		w.local["/p/a.db"], w.has["/p/a.db"], w.drained = Local{Kind: File}, "vm1", "vm2 vm3"
+		w.local["/p/a.db"], w.has["/p/a.db"], w.drained = Local{Kind: File, Bytes: 1}, "vm1", "vm2 vm3"
 		w.deploy(source)
 		isPinned := len(w.placement.Directories) > 0
 		if isPinned != pins || strings.Contains(w.lines, "--send-files") == pins {

@@ -16,7 +16,7 @@ func TestRenamedServiceKeepsItsDataFile(t *testing.T) {
 	} {
 		w := newWorld()
 		w.hostData, w.kinds = true, make([]api.PathKind, 3)
-		w.local["/p/app.db"] = Local{Kind: File}
+		w.local["/p/app.db"] = Local{Kind: File, Bytes: 1}
 		w.has["/p/app.db"], w.has["/p/a.conf"] = "vm1", "vm1"
 		w.deploy(c.before + " @vm1")
 		w.deployed["s_old"] = w.deployed["s_0"]

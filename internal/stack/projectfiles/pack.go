@@ -55,12 +55,14 @@ type Local struct {
 	Bytes int64
 	// Placeholders is set for a directory that has only the files that keep it in a repository, such as .gitkeep.
 	Placeholders bool
+	// SQLite is set for a file with the header of a SQLite database.
+	SQLite bool
 	// Err says why it cannot be sent.
 	Err error
 }
 
-// Inspect looks at a source. It reads no file, and stops at the limits. Unless the source may be sent, it does not look
-// into a directory. covered is as for [Pack].
+// Inspect looks at a source. It reads only the header of a single file, and stops at the limits. Unless the source may
+// be sent, it does not look into it. covered is as for [Pack].
 func Inspect(source string, maySend bool, covered ...string) Local {
 	info, err := os.Stat(localpath.Local(runtime.GOOS, source))
 	switch {
@@ -78,6 +80,7 @@ func Inspect(source string, maySend bool, covered ...string) Local {
 	if !maySend {
 		return local
 	}
+	local.SQLite = local.Kind == File && HasSQLiteHeader(localpath.Local(runtime.GOOS, source))
 	hasContent := false
 	local.Err = walk(runtime.GOOS, source, covered, func(h *tar.Header, _ io.Reader) error {
 		hasContent = hasContent || h.Typeflag != tar.TypeDir && !slices.Contains(placeholders, filepath.Base(h.Name))
@@ -91,6 +94,20 @@ func Inspect(source string, maySend bool, covered ...string) Local {
 	}
 	local.Placeholders = local.Kind == Directory && local.Err == nil && !hasContent
 	return local
+}
+
+const sqliteHeader = "SQLite format 3\x00"
+
+// HasSQLiteHeader reports whether a regular file can be read, and begins as a SQLite database does.
+func HasSQLiteHeader(file string) bool {
+	f, err := os.Open(file)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	start := make([]byte, len(sqliteHeader))
+	_, err = io.ReadFull(f, start)
+	return err == nil && string(start) == sqliteHeader
 }
 
 var placeholders = []string{".gitkeep", ".keep", ".gitignore", ".empty", ".placeholder", ".DS_Store"}

@@ -57,8 +57,8 @@ func (p *Project) directoryVolumeName(source string) string { return hostdata.Na
 
 // fileExtensions show that a missing source is meant to be a file. A directory in its place would only make the service
 // fail later.
-var fileExtensions = strings.Fields(".cfg .cnf .conf .crt .db .env .htpasswd .html .ini .js .json .key .log .pem " +
-	".php .properties .py .sh .sock .socket .sql .sqlite .sqlite3 .toml .txt .xml .yaml .yml")
+var fileExtensions = strings.Fields(".cfg .cnf .conf .crt .db .db3 .env .htpasswd .html .ini .js .json .key .log " +
+	".pem .php .properties .py .sh .sock .socket .sql .sqlite .sqlite3 .toml .txt .xml .yaml .yml")
 
 // timezoneFile is mounted by many Compose files, but current distributions have only /etc/localtime.
 const timezoneFile = "/etc/timezone"

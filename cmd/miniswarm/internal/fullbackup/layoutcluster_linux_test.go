@@ -130,7 +130,7 @@ func (c *layoutCluster) bindSources(q api.SourcesRequest) api.SourcesResponse {
 	for _, path := range q.Paths {
 		facts := api.PathFacts{Kind: api.PathFilled, File: isFilePath(path), Small: true}
 		if facts.File {
-			facts.Kind = api.PathOther
+			facts.Kind, facts.Bytes = api.PathOther, 1 // an empty .db file counts as SQLite
 		}
 		for _, v := range volumes {
 			facts.Registered = facts.Registered || v.Labels[hostdata.LabelRegistered] != "" && v.Options["device"] == path
