@@ -177,6 +177,7 @@ type Agent struct {
 	node        *nodeState
 	describer   *describer
 	sources     sourceWatcher
+	external    sourceWatcher
 	inventory   *volumereport.Tracker
 	copies      *volumehost.Host // may be nil
 	blobs       *blobfetch.Fetcher
@@ -252,7 +253,8 @@ func New(cfg Config) (*Agent, error) {
 	if cfg.Mesh != nil {
 		a.describer.fileLimit = openfiles.Own()
 	}
-	a.sources.due = make(chan struct{}, 1)
+	a.sources.period, a.sources.due = sourcePeriod, make(chan struct{}, 1)
+	a.external.period, a.external.due = externalPeriod, make(chan struct{}, 1)
 	a.inventory = volumereport.NewTracker(cfg.VolumeList, a.Redescribe)
 	a.logRetainer = &logRetainer{
 		Engine: cfg.Engine, store: logretention.New(filepath.Join(cfg.StateDir, retainedLogsDir)), log: a.log,
@@ -450,6 +452,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.describer.run(ctx) })
 	g.Go(func() error { return a.inventory.Run(ctx) })
 	g.Go(func() error { return a.sources.run(ctx, mayExist, a.Redescribe) })
+	g.Go(func() error { return a.watchExternalVolumes(ctx) })
 	g.Go(func() error { return a.dataPlane.Run(ctx) })
 	g.Go(func() error { return a.cleaner.run(ctx) })
 	if a.pulling != nil {

@@ -10,12 +10,14 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 )
 
-// sourcePeriod is how soon the leader learns that a path has appeared or gone.
-const sourcePeriod = 2 * time.Second
+// How soon the leader learns that a path or an external volume has appeared or gone. The latter takes a request to the
+// engine.
+const sourcePeriod, externalPeriod = 2 * time.Second, 10 * time.Second
 
-// sourceWatcher reports which sources of bind mounts this node has.
+// sourceWatcher reports which sources of bind mounts, or which external volumes, this node has.
 type sourceWatcher struct {
-	due chan struct{}
+	period time.Duration
+	due    chan struct{}
 
 	mu sync.Mutex
 	// needed are the paths of the cluster's services. planned are those of the latest deployment's check, so that the
@@ -54,7 +56,7 @@ func (w *sourceWatcher) run(ctx context.Context, exists func(string) bool, chang
 		}
 		var again <-chan time.Time
 		if len(paths) > 0 {
-			again = time.After(sourcePeriod)
+			again = time.After(w.period)
 		}
 		select {
 		case <-ctx.Done():

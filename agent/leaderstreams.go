@@ -156,6 +156,7 @@ func (a *Agent) streamHandler() http.Handler {
 	mux.Handle("POST /image-volumes", serveImageVolumes(a.cfg.VolumeCopies))
 	mux.Handle("POST "+volumecopy.PathPull, serveImagePull(a.worker.runtime))
 	mux.HandleFunc("POST /planned-paths", servePathQuery(a.checkPlannedPaths))
+	mux.HandleFunc("POST /planned-volumes", servePathQuery(a.checkPlannedVolumes))
 	mux.HandleFunc("POST /missing-paths", servePathQuery(a.missingPaths))
 	mux.HandleFunc("POST /path-kinds", servePaths(pathKinds))
 	mux.HandleFunc("POST /path-facts", servePathQuery(a.pathFacts))

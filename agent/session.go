@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -235,7 +236,8 @@ func (s *session) sendHello(running ...string) error {
 	description := cluster.WithVolumes(s.a.describer.description(), s.a.inventory.Report())
 	description = cluster.WithRestarting(description, s.a.restarting.Load())
 	_, sources := s.a.sources.state()
-	description = bindsource.With(description, sources)
+	_, external := s.a.external.state()
+	description = bindsource.With(description, strings.TrimSpace(sources+" "+external))
 	logServices, retainsLogs := s.a.logRetainer.services()
 	return s.send(protocol.FromAgent{Hello: &protocol.Hello{
 		Description: cluster.WithFeatureLevel(description, cluster.CurrentFeatureLevel),
@@ -417,6 +419,7 @@ func (s *session) handleAssignments(as *protocol.Assignments) error {
 	s.a.worker.apply(as)
 	s.a.copies.Register(as.HostData)
 	s.a.sources.watch(&s.a.sources.needed, as.BindSources)
+	s.a.external.watch(&s.a.external.needed, as.ExternalVolumes)
 	if as.Node != nil && s.a.cfg.OnNode != nil {
 		s.a.cfg.OnNode(as.Node)
 	}

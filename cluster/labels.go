@@ -44,4 +44,6 @@ const (
 	// LabelOwnVolumes has, with commas, the task's volumes that are in [Cluster.VolumeOwners]. It is not stored: the
 	// leader adds it for the node, which alone knows what is behind these names.
 	LabelOwnVolumes = "miniswarm.own-volumes"
+	// LabelExternalVolumes has, with commas, the volumes that the node must not create. It is not stored either.
+	LabelExternalVolumes = "miniswarm.external-volumes"
 )

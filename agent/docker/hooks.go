@@ -31,6 +31,7 @@ func (l *launch) prepareHooks() []hook {
 		l.translate, // sets want
 		l.makeFiles, // secrets and configs
 		l.checkOwnVolumes,
+		l.checkExternalVolumes,
 		l.beforeCreate, // callback: mounts the replica's volumes
 		l.provideProjectMounts,
 		l.forwardServiceNames,

@@ -39,7 +39,7 @@ func (l *callLog) List(context.Context, string, string) ([]container.Summary, er
 }
 
 func (l *callLog) InspectVolume(context.Context, string) (volume.Volume, error) {
-	return volume.Volume{Driver: "local"}, l.add("check a key's volume")
+	return volume.Volume{Driver: "local"}, l.add("inspect volume")
 }
 
 func (l *callLog) Provide(context.Context, string, []mount.Mount, func(string, fs.FileInfo) error) error {
@@ -82,7 +82,7 @@ func (b *bench) controllerWithData(l *callLog) *docker.Controller {
 	b.e.SetImage("web:1", fake.Program{})
 	b.rt.Engine, b.rt.Volumes, b.rt.Project, b.rt.Edits = l, l, l, l
 	task := b.task("web:1")
-	task.Labels = map[string]string{cluster.LabelOwnVolumes: "data"}
+	task.Labels = map[string]string{cluster.LabelOwnVolumes: "data", cluster.LabelExternalVolumes: "data"}
 	task.Spec.ContainerSpec.Mounts = []mount.Mount{
 		{Type: mount.TypeVolume, Source: "data", Target: "/data", VolumeOptions: &mount.VolumeOptions{Subpath: "db"}},
 		{Type: mount.TypeVolume, Source: "site", Target: "/site", VolumeOptions: &mount.VolumeOptions{
@@ -99,7 +99,7 @@ func (b *bench) controllerWithData(l *callLog) *docker.Controller {
 
 func TestDataChangesOnlyAfterItsChecks(t *testing.T) {
 	prepare := []string{
-		"MayPrepare", "look for other writers", "check a key's volume",
+		"MayPrepare", "look for other writers", "inspect volume", "inspect volume",
 		"BeforeCreate", "provide mounts", "create", "provide mounts",
 	}
 	start := []string{"MayStart", "BeforeStart", "grant access", "bring edits", "MayStart", "start"}

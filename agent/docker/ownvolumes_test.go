@@ -41,3 +41,13 @@ func TestAKeysVolumeMustBePlain(t *testing.T) {
 		}
 	}
 }
+
+func TestMissingExternalVolumeRejectsTheTask(t *testing.T) {
+	c := &Controller{task: &cluster.Task{}, rt: &Runtime{Volumes: volumesByName{"db": {}, "nfs": {Driver: "nfs"}}}}
+	for names, rejected := range map[string]bool{"": false, "db,nfs": false, "db,gone": true} {
+		c.task.Labels = map[string]string{cluster.LabelExternalVolumes: names}
+		if err := (&launch{Controller: c}).checkExternalVolumes(t.Context()); (err != nil) != rejected {
+			t.Errorf("%q: %v", names, err)
+		}
+	}
+}

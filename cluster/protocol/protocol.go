@@ -268,6 +268,8 @@ type Assignments struct {
 	HostData []cluster.HostData `json:",omitzero"`
 	// BindSources has the paths whose absence the node must report. Nil changes nothing.
 	BindSources []string `json:",omitzero"`
+	// ExternalVolumes is the same for volumes.
+	ExternalVolumes []string `json:",omitzero"`
 	// Readiness says when tasks count as working, by id. It has those for which that is new or has changed.
 	Readiness map[string]Readiness `json:",omitempty"`
 }

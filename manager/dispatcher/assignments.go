@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
@@ -29,6 +30,7 @@ type sentAssignments struct {
 	networks map[string]uint64          // version index by id
 	hostData sentHostData
 	sources  sentSources
+	external sentSources
 }
 
 func newSentAssignments() *sentAssignments {
@@ -85,7 +87,7 @@ func (a *sentAssignments) difference(
 			continue
 		}
 		send := withoutUnknownSocket(withLogDriver(withHostname(t), snap.Cluster()), node)
-		send = replicadata.ForNode(snap, withOwnVolumes(send, snap.Cluster()))
+		send = replicadata.ForNode(snap, withExternalVolumes(snap, withOwnVolumes(send, snap.Cluster()), node))
 		if shouldStop(t) && isReplica(t) && !drained(t) {
 			if known {
 				continue
@@ -113,8 +115,9 @@ func (a *sentAssignments) difference(
 	msg.Secrets, msg.RemoveSecrets = diffObjects(a.secrets, secrets, snap.Secret)
 	msg.Configs, msg.RemoveConfigs = diffObjects(a.configs, configs, snap.Config)
 	msg.HostData = a.hostData.difference(snap, nodeID)
-	msg.BindSources = a.sources.difference(snap)
-	hasPaths := msg.HostData != nil || msg.BindSources != nil
+	msg.BindSources = a.sources.difference(snap, bindsource.Needed)
+	msg.ExternalVolumes = a.external.difference(snap, bindsource.NeededVolumes)
+	hasPaths := msg.HostData != nil || msg.BindSources != nil || msg.ExternalVolumes != nil
 	changes := len(msg.Tasks) + len(msg.RemoveTasks) + len(msg.Networks) + len(msg.RemoveNetworks) +
 		len(msg.Secrets) + len(msg.RemoveSecrets) + len(msg.Configs) + len(msg.RemoveConfigs) + len(msg.Drained) +
 		len(msg.Readiness)

@@ -21,7 +21,7 @@ func TestBindSourcesIncludeThoseOfARollback(t *testing.T) {
 			Mounts: []mount.Mount{{Type: mount.TypeBind, Source: "/old"}},
 		}
 		w.commit(cluster.CreateOf(&cluster.Release{ID: "r1", Stack: "s", Number: 1}))
-		if got := neededSources(w.d.cfg.Store.Snapshot(), s); !slices.Equal(got, []string{"/old"}) {
+		if got := neededSources(w.d.cfg.Store.Snapshot(), s, bindsource.Needed); !slices.Equal(got, []string{"/old"}) {
 			t.Errorf("got %v", got)
 		}
 	})
@@ -37,6 +37,36 @@ func TestBindSourcesOutlastARestart(t *testing.T) {
 			d := s.description(&protocol.Hello{Description: bindsource.With(n.Description, sent)})
 			if got := bindsource.Of(*d); got != want {
 				t.Errorf("a hello with %q stores %q, want %q", sent, got, want)
+			}
+		}
+	})
+}
+
+func TestNodeIsToldOfExternalVolumesOnlyInReleasedStacks(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.commit(cluster.CreateOf(&cluster.Release{ID: "r1", Stack: "released", Number: 1}))
+		volume := func(name string, o *mount.VolumeOptions) mount.Mount {
+			return mount.Mount{Type: mount.TypeVolume, Source: name, VolumeOptions: o}
+		}
+		for stack, want := range map[string]string{"released": "nfs,db-2", "docker": ""} {
+			s, n, task := &cluster.Service{}, &cluster.Node{}, &cluster.Task{}
+			s.ID, s.Spec.Name, s.Spec.Labels, n.ID = stack, stack, map[string]string{stacklabel.Key: stack}, stack+"-node"
+			task.ID, task.ServiceID, task.NodeID, task.Slot = stack+"-task", s.ID, n.ID, 2
+			task.DesiredState, task.Status.State = swarm.TaskStateRunning, swarm.TaskStateAssigned
+			task.Spec.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{
+				volume("nfs", &mount.VolumeOptions{NoCopy: true}), volume("db-{{.Task.Slot}}", &mount.VolumeOptions{}),
+				volume("own", &mount.VolumeOptions{Labels: s.Spec.Labels}), volume("added", nil),
+				volume("added-with-nocopy", &mount.VolumeOptions{NoCopy: true, DriverConfig: &mount.Driver{}}),
+				volume("{{.Task.ID}}", &mount.VolumeOptions{}), volume("", &mount.VolumeOptions{}),
+			}}
+			s.Spec.TaskTemplate = task.Spec
+			w.commit(cluster.CreateOf(n), cluster.CreateOf(s), cluster.CreateOf(task))
+			msg := newSentAssignments().difference(w.d.cfg.Store.Snapshot(), n.ID, nil, nil)
+			if got := msg.Tasks[0].Labels[cluster.LabelExternalVolumes]; got != want {
+				t.Errorf("%s: the task requires %q, want %q", stack, got, want)
+			}
+			if want != "" && !slices.Equal(msg.ExternalVolumes, []string{"nfs"}) {
+				t.Errorf("the node must report %v", msg.ExternalVolumes)
 			}
 		}
 	})

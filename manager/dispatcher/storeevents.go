@@ -85,7 +85,7 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 			services[ev.ID()] = true
 			wakeAll = wakeAll || ev.New == nil // any node may keep its logs
 			wakeAll = wakeAll || changesHostData(ev)
-			wakeAll = wakeAll || !slices.Equal(neededSources(snap, ev.Old), neededSources(snap, ev.New))
+			wakeAll = wakeAll || changesSources(snap, ev.Old, ev.New)
 			for _, id := range nodesToTellReadiness(snap, ev) {
 				wake[id] = true
 			}

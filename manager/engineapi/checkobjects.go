@@ -68,6 +68,7 @@ func checkObjects(c Manager, w http.ResponseWriter, r *http.Request, req api.Che
 		}
 		check.problems = append(check.problems, check.groupProblems...)
 		check.problems = append(check.problems, mountcheck.BindSources(r.Context(), c.Dial, snap, valid)...)
+		check.problems = append(check.problems, mountcheck.ExternalVolumes(r.Context(), c.Dial, check.renamed, valid)...)
 		check.problems = append(check.problems, mountcheck.SocketMounts(snap, valid)...)
 		if i := slices.IndexFunc(valid, func(s swarm.ServiceSpec) bool { return cluster.HasDomain(s.Labels) }); i >= 0 {
 			check.add("service", valid[i].Name, checkProxyPorts(r.Context(), c, valid[i]))

@@ -10,8 +10,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/docker/docker/api/types/volume"
-
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -134,63 +132,4 @@ func TestDeclaredDataRefusals(t *testing.T) {
 	c.waitAllReady(t)
 	c.exits(t, 1, "node update --availability drain --move-volumes vm1",
 		"too old to transfer the directory "+root+"/plain", "nested or shared directories cannot move")
-
-	deploy := func(stack, name, mode string) string {
-		return "stack deploy -q " + stack + " -c " + writeFile(t, "compose.yml", fmt.Sprintf(
-			"services: {db: {image: '%s:1', volumes: ['db:/data'], deploy: {mode: %s}}}\n"+
-				"volumes: {db: {external: true, name: '%s'}}", c.witness, mode, name))
-	}
-	shop := func(name string) string { return deploy("shop", name, "replicated") }
-	create := func(host, name string, options map[string]string) {
-		_, err := c.engine(host).VolumeCreate(t.Context(), volume.CreateOptions{Name: name, DriverOpts: options})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Run("external volumes", func(t *testing.T) {
-		c.exits(t, 0, shop("rows")+" --detach", "rows does not exist on any node, so it is created empty")
-		c.exits(t, 0, shop("rows"))
-		c.exits(t, 1, shop("rowss")+" --dry-run", "shop_db would start empty")
-		c.exits(t, 1, shop("rowss"), "docker volume create rowss", "Nothing was created or changed")
-		c.exits(t, 1, shop("rows-{{.Task.Slot}}"), "docker volume create rows-1")
-		expectParts(t, c.typed(t, "service inspect shop_db"), `"Source": "rows"`)
-		create("vm2", "rowss", nil)
-		c.exits(t, 0, shop("rowss"))
-		if got := c.waitRunning(t, "shop_db", 1)[0].host; got != "vm2" {
-			t.Errorf("the replica runs on %s", got)
-		}
-		unreported := map[string]string{"type": "tmpfs", "device": "tmpfs", "o": "size=1m"} // as NFS is
-		create("vm1", "shared", unreported)
-		c.exits(t, 1, shop("shared"), "shared does not exist on vm2")
-		create("vm2", "shared", unreported)
-		c.exits(t, 0, shop("shared"))
-	})
-	t.Run("driver options on one node", func(t *testing.T) {
-		create("vm2", "uploads", map[string]string{"type": "tmpfs", "device": "tmpfs"})
-		const cause = "uploads does not exist on vm1, so site_db would write to a plain local volume"
-		site := func(keys string) string { return deploy("site", "uploads", "replicated, "+keys) }
-		const labeled = "placement: {constraints: [node.labels.nfs==yes]}"
-		c.exits(t, 1, site("replicas: 2"), cause, "it has on vm2", "Nothing was created or changed")
-		c.exits(t, 1, deploy("site", "uploads", "global"), cause)
-		c.typed(t, "node update --label-add nfs=yes vm2")
-		expectNone(t, c.exits(t, 0, site(labeled)), cause)
-		c.exits(t, 1, site("replicas: 1"), cause)
-		c.typed(t, "node update --label-add nfs=yes vm1")
-		c.exits(t, 0, site(labeled), cause)
-		c.exits(t, 1, site("replicas: 2, "+labeled), cause)
-	})
-	t.Run("global service", func(t *testing.T) {
-		c.exits(t, 0, deploy("all", "logs", "global"), "created empty")
-		create("vm1", "logs-vm1", nil)
-		c.exits(t, 1, deploy("all", "logs-{{.Node.Hostname}}", "global"), "logs-vm2 does not exist on vm2")
-	})
-	t.Run("deploy key", func(t *testing.T) {
-		c.startSSHForKeys(t)
-		c.giveKey(t, "ci", "--deploy", "staging")
-		withKey := func(name string) string { return "--host ssh://ci " + deploy("staging", name, "replicated") }
-		c.exits(t, 0, withKey("staging_db"), "created empty")
-		c.exits(t, 1, withKey("staging_dbb"), "staging_dbb does not exist on any node")
-		c.exits(t, 0, withKey("staging_db"))
-		c.exits(t, 1, "--host ssh://ci volume move staging_db vm2", "administrator")
-	})
 }

@@ -50,8 +50,7 @@ type facts struct {
 	// networkNodes has the nodes with their own networks, if the cluster lacks an external one.
 	networkNodes []api.NodeSources
 	// objects has the secrets, configs and external networks that the files name, if they exist.
-	objects        map[objectName]storedObject
-	missingVolumes []missingMount
+	objects map[objectName]storedObject
 
 	// underCompose has the project's containers, and composeSources the nodes that have its data.
 	underCompose   api.ComposeResponse

@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -57,8 +58,7 @@ func (d *deployment) gather(ctx context.Context) error {
 	defer cancel()
 	awaitCompose := d.findCompose(ctx)
 	for _, step := range []func(context.Context) error{
-		d.readFeatures, d.readNetworks, d.readExternalObjects, d.readNodeNetworks,
-		d.readExternalVolumes, d.readHostPIDTasks,
+		d.readFeatures, d.readNetworks, d.readExternalObjects, d.readNodeNetworks, d.readHostPIDTasks,
 		d.prefetchDigests, awaitCompose, d.refusal,
 		d.placeFiles, d.buildImages, d.findPushed, d.checkWithLeader, d.checkImages, d.refusal,
 	} {
@@ -103,6 +103,11 @@ func (d *deployment) readFeatures(ctx context.Context) (err error) {
 	d.hasCheck, d.apiVersion = err == nil, d.env.Client().ClientVersion()
 	d.deployed, d.oldNames = d.renamed()
 	return nil
+}
+
+func hasStatus(err error, status int) bool {
+	refusal, ok := errors.AsType[*daemonclient.RefusalError](err)
+	return ok && refusal.Status == status
 }
 
 func (d *deployment) readServices(ctx context.Context) error {

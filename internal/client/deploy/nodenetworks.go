@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +28,7 @@ func (d *deployment) readNodeNetworks(ctx context.Context) error {
 	q := api.SourcesRequest{Networks: true, Constraints: make(map[string][]string)}
 	for _, spec := range d.declared {
 		if slices.ContainsFunc(spec.TaskTemplate.Networks, d.isNodeNetwork) {
-			q.Constraints[spec.Name] = constraintsOf(&spec)
+			q.Constraints[spec.Name] = cmp.Or(spec.TaskTemplate.Placement, &swarm.Placement{}).Constraints
 			for _, s := range []swarm.Service{{Spec: spec}, d.deployed[spec.Name]} {
 				q.Volumes = append(q.Volumes, volumeplace.Names(volumeplace.Sample(&cluster.Service{Service: s}, 1), nil)...)
 			}

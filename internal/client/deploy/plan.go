@@ -55,7 +55,6 @@ func makePlan(f *facts) plan {
 	p := &planner{facts: f}
 	p.planTakeover()
 	p.checkNetworks()
-	p.checkExternalVolumes()
 	p.checkExternalObjects()
 	p.checkProject()
 	p.checkSecondWriters()

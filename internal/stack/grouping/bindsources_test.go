@@ -114,3 +114,49 @@ func TestNodeWithoutAReportIsNotSaidToHaveAPath(t *testing.T) {
 		w.says(w.taskErrors(), "waits for node "+holder+", which has its path /a")
 	}
 }
+
+// reportNFS gives the external volume nfs only to some nodes. Nodes do not list such a volume with their local ones.
+func (w *world) reportNFS(holders string) {
+	for n := range w.Snapshot().Nodes() {
+		state := bindsource.Missing
+		if strings.Contains(holders, n.Description.Hostname) {
+			state = bindsource.Present
+		}
+		description := bindsource.With(n.Description, bindsource.Report(map[string]bindsource.State{"nfs": state}))
+		w.must(w.Commit(cluster.PatchNode(n.ID, cluster.NodePatch{Description: &description})))
+	}
+}
+
+func TestReplicasAvoidNodesWithoutTheirExternalVolume(t *testing.T) {
+	w := newWorld(t)
+	w.reportNFS("node2 node3")
+	w.write(parse("web external=nfs replicas=4 miniswarm.stay-with-volumes=false"))
+	w.expect("web:2233")
+	w.Fail(w.node("node3"))
+	w.run(5 * time.Minute)
+	w.setAvailability("node2", "drain")
+	w.run(time.Minute)
+	if w.says(w.taskErrors(), "which has its volume nfs"); strings.Contains(w.layout(), "1") {
+		t.Errorf("the replicas are at %s", w.layout())
+	}
+
+	w = newWorld(t)
+	w.reportNFS("node2")
+	w.write(parse("docker external=nfs replicas=3 " + stacklabel.Key + "=other"))
+	w.expect("docker:123")
+}
+
+func TestReplicaLeavesANodeWithoutItsExternalVolumeUnlessItHasDataThere(t *testing.T) {
+	for mounts, leaves := range map[string]bool{
+		"external=nfs": true, "external=nfs volume=data": false, "external=nfs volume={{.Node.ID}}": false,
+	} {
+		w := newWorld(t)
+		w.write(parse("web " + mounts))
+		w.reportNFS("node2")
+		snap, home := w.Snapshot(), volumeplace.Destination{Node: w.node("node1").ID, Volume: "nfs"}
+		s := snap.ServiceNamed("web")
+		if got := home.WithSources(snap, s, volumeplace.Sample(s, 1)); got.Avoids(home.Node) != leaves {
+			t.Errorf("%s: the destination is %+v", mounts, got)
+		}
+	}
+}

@@ -84,6 +84,9 @@ func parse(text string) (spec swarm.ServiceSpec) {
 		switch key {
 		case "volume":
 			add(mount.TypeVolume, value)
+		case "external":
+			add(mount.TypeVolume, value)
+			c.Mounts[len(c.Mounts)-1].VolumeOptions = &mount.VolumeOptions{}
 		case "dir":
 			add(mount.TypeBind, value)
 		case "socket":

@@ -1,5 +1,6 @@
 // Package bindsource tracks which nodes lack the sources of bind mounts. The leader sends every node the paths that
-// stacks need, each node reports their states in its description, and package volumeplace avoids those nodes.
+// stacks need, each node reports their states in its description, and package volumeplace avoids those nodes. The same
+// goes for external volumes, whose names take the place of paths.
 package bindsource
 
 import (
@@ -41,11 +42,14 @@ func Needed(snap *cluster.Snapshot, s *cluster.Service, spec *swarm.TaskSpec) (p
 	for _, m := range Mounts(spec.ContainerSpec) {
 		paths = append(paths, path.Clean(m.Source))
 	}
-	isGlobal := s.Spec.Mode.Global != nil || s.Spec.Mode.GlobalJob != nil
-	if len(paths) == 0 || isGlobal || !replicadata.HasReleases(snap, s) {
+	if len(paths) == 0 || !avoidsNodes(snap, s) {
 		return nil
 	}
 	return paths
+}
+
+func avoidsNodes(snap *cluster.Snapshot, s *cluster.Service) bool {
+	return s.Spec.Mode.Global == nil && s.Spec.Mode.GlobalJob == nil && replicadata.HasReleases(snap, s)
 }
 
 // State is what a node has found at a path.

@@ -1,6 +1,7 @@
 package volumeplace
 
 import (
+	"path"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -11,7 +12,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 )
 
-// This file keeps tasks from the nodes that lack a source of their bind mounts (package bindsource).
+// This file keeps tasks from the nodes that lack a source of their bind mounts, or an external volume (package
+// bindsource). Here, the name of such a volume counts as a path that is not absolute.
+
+func neededBy(snap *cluster.Snapshot, s *cluster.Service, spec *swarm.TaskSpec) []string {
+	return append(bindsource.Needed(snap, s, spec), bindsource.NeededVolumes(snap, s, spec)...)
+}
 
 // sourceNodes divides the nodes that meet a task's constraints by whether they have all of some paths.
 type sourceNodes struct {
@@ -54,14 +60,18 @@ func missingOn(
 	snap *cluster.Snapshot, s *cluster.Service, n *cluster.Node, paths []string,
 ) (missing, unknown []string) {
 	endedHere := func(o cluster.OutdatedVolume) bool { return o.MovedTo == n.ID }
-	for _, path := range paths {
-		moves := MovesOf(snap, s.Spec.Labels[stacklabel.Key], path)
-		hasArrived := moves != nil && slices.ContainsFunc(moves.Outdated, endedHere)
+	for _, source := range paths {
+		moves := snap.Volume(source)
+		if path.IsAbs(source) {
+			moves = MovesOf(snap, s.Spec.Labels[stacklabel.Key], source)
+		}
+		_, isReported := n.Volume(source)
+		isKnown := isReported || moves != nil && slices.ContainsFunc(moves.Outdated, endedHere)
 		switch {
-		case moves.OutdatedOn(n.ID), !hasArrived && bindsource.Is(bindsource.Missing, n, path):
-			missing = append(missing, path)
-		case !hasArrived && !bindsource.Is(bindsource.Present, n, path):
-			unknown = append(unknown, path)
+		case moves.OutdatedOn(n.ID), !isKnown && bindsource.Is(bindsource.Missing, n, source):
+			missing = append(missing, source)
+		case !isKnown && !bindsource.Is(bindsource.Present, n, source):
+			unknown = append(unknown, source)
 		}
 	}
 	return missing, unknown
@@ -75,7 +85,7 @@ func MissingFor(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, n *
 	if !(Destination{}).WithSources(snap, s, t).Avoids(n.ID) {
 		return ""
 	}
-	missing, _ := missingOn(snap, s, n, bindsource.Needed(snap, s, &t.Spec))
+	missing, _ := missingOn(snap, s, n, neededBy(snap, s, &t.Spec))
 	return list(missing)
 }
 
@@ -84,12 +94,15 @@ func MissingFor(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, n *
 func (v Destination) WithSources(
 	snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, members ...*cluster.Service,
 ) Destination {
+	if v.Node != "" && v.Wait == "" && v.Group == "" && lacksOnlyRemoteData(snap, s, t, v.Node) {
+		v.Node, v.Volume = "", ""
+	}
 	if v.Node != "" || v.Wait != "" {
 		return v
 	}
-	paths := bindsource.Needed(snap, s, &t.Spec)
+	paths := neededBy(snap, s, &t.Spec)
 	for _, member := range members {
-		paths = append(paths, bindsource.Needed(snap, member, &member.Spec.TaskTemplate)...)
+		paths = append(paths, neededBy(snap, member, &member.Spec.TaskTemplate)...)
 	}
 	at := nodesWithSources(snap, s, &t.Spec, paths)
 	canStart := slices.ContainsFunc(slices.Concat(at.have, at.mayHave), keepsTasks)
@@ -109,8 +122,24 @@ func (v Destination) WithSources(
 			state = "drained"
 		}
 		v.Wait = statuscode.WaitsForPath.Text(nodeName(snap, n.ID), v.MissingPaths, state)
+		if !path.IsAbs(at.missing[0]) {
+			v.Wait = statuscode.WaitsForVolume.Text(nodeName(snap, n.ID), v.MissingPaths, "the node is "+state)
+		}
 	}
 	return v
+}
+
+// lacksOnlyRemoteData reports whether a task's node no longer has one of its external volumes, and nothing else keeps
+// the task there: no node has data of its own under any name that pins it, as with NFS.
+func lacksOnlyRemoteData(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, node string) bool {
+	n, external := snap.Node(node), bindsource.NeededVolumes(snap, s, &t.Spec)
+	isMissing := func(name string) bool { return bindsource.Is(bindsource.Missing, n, name) }
+	if n == nil || !slices.ContainsFunc(external, isMissing) {
+		return false
+	}
+	mayBeLocal := func(name string) bool { return !slices.Contains(external, name) || len(snap.VolumeNodes(name)) > 0 }
+	return !slices.ContainsFunc(Pins(snap, s, t), mayBeLocal) &&
+		!slices.ContainsFunc(t.Spec.ContainerSpec.Mounts, HasNameTemplate)
 }
 
 // onlyOn returns a service's paths that only this node is known to have: either those that can move, or the others.

@@ -18,7 +18,8 @@
 //   - A task leaves its data behind only for a change of its own service, because only the response to such a request
 //     can warn. So a constraint that names nodes sends it away, and one on labels, which change silently, does not.
 //   - A task waits if its volume has gone from its node and a copy can bring it back, see [RecoveryHint].
-//   - A task that no data pins avoids the nodes that lack a path which it mounts, see [Destination.WithSources].
+//   - A task that no data pins avoids the nodes that lack a path or an external volume which it mounts, see
+//     [Destination.WithSources].
 //   - No task uses a volume that is outdated or is being moved, see [Barred].
 //
 // The package does no I/O, and its results do not depend on the order of maps.
