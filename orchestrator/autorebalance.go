@@ -29,6 +29,8 @@ type AutoRebalancer struct {
 	seen uint64
 	// changed is when a node last changed. since is when the present quiet time began, zero if nothing is left to do.
 	changed, since time.Time
+	// began is when the first moves since that change were due.
+	began time.Time
 }
 
 // Due returns the moves that are due at the time now. The caller calls it regularly and commits the moves. It cannot
@@ -43,7 +45,7 @@ func (a *AutoRebalancer) Due(snap *cluster.Snapshot, now time.Time) []Move {
 		return nil
 	}
 	if a.nodesChanged(snap) {
-		a.changed, a.since = now, now
+		a.changed, a.since, a.began = now, now, noTime
 	}
 	if a.since.IsZero() || now.Sub(a.since) < quiet {
 		return nil
@@ -51,7 +53,7 @@ func (a *AutoRebalancer) Due(snap *cluster.Snapshot, now time.Time) []Move {
 	a.since = noTime
 	var services []*cluster.Service
 	for s := range snap.Services() {
-		if !moveFailedSince(snap, s, a.changed) {
+		if !a.moveHasFailed(snap, s) {
 			services = append(services, s)
 		}
 	}
@@ -60,6 +62,9 @@ func (a *AutoRebalancer) Due(snap *cluster.Snapshot, now time.Time) []Move {
 	}
 	r := Rebalance(snap, now, services)
 	again := len(r.Moves) > 0 // the commit may fail
+	if again && a.began.IsZero() {
+		a.began = now
+	}
 	for _, s := range r.Skipped {
 		again = again || s.Busy
 	}
@@ -107,10 +112,12 @@ func withoutVolumes(n *cluster.Node) *cluster.Node {
 	return &c
 }
 
-// moveFailedSince reports whether a move of the service was canceled, or a moved task has failed, after that time.
-func moveFailedSince(snap *cluster.Snapshot, s *cluster.Service, at time.Time) bool {
+// moveHasFailed reports whether a move of the service has failed since the last change of nodes. The history may have
+// only the restarts of a moved task, so every failure since the first move counts.
+func (a *AutoRebalancer) moveHasFailed(snap *cluster.Snapshot, s *cluster.Service) bool {
 	for t := range snap.TasksOfService(s.ID) {
-		if moveFailed(t) && t.UpdatedAt.After(at) {
+		mayFollowMove := hasFailed(t) && !a.began.IsZero() && t.UpdatedAt.After(a.began)
+		if mayFollowMove || moveFailed(t) && t.UpdatedAt.After(a.changed) {
 			return true
 		}
 	}

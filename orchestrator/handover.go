@@ -168,12 +168,9 @@ func takesOver(tx *draft, sl *slot, next, old *cluster.Task) bool {
 	return hasImage(next) || lacksAddressOf(next, old)
 }
 
-// startsBeside reports whether next must run before old stops, as in a start-first update or a rebalance.
+// startsBeside reports whether next must run before old stops.
 func startsBeside(sl *slot, next, old *cluster.Task) bool {
-	if waitsFor(next, old) {
-		return false
-	}
-	return sl.startsFirst() || moved(next)
+	return sl.startsFirst() && !waitsFor(next, old)
 }
 
 // lacksAddressOf reports whether next waits for an address of a full network on which old has one.

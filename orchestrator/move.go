@@ -9,7 +9,7 @@ import (
 )
 
 // This file carries out the moves of a rebalance, which marks running tasks with cluster.LabelMoveTo (rebalance.go).
-// Moves are start-first, with the parallelism and the delay of the service's updates.
+// Moves have the order, the parallelism and the delay of the service's updates.
 
 // moved reports whether a rebalance created the task.
 func moved(t *cluster.Task) bool { return t.Labels[cluster.LabelMovedTo] != "" }
@@ -118,7 +118,9 @@ func mayMove(tx *draft, s *service) bool {
 
 func startMove(tx *draft, s *service, old *cluster.Task) {
 	t := tx.newTask(s, old.Slot)
-	t.Replaces = old.ID
+	if t.Replaces = old.ID; !s.startsFirst() {
+		holdBack(t, old)
+	}
 	t.Labels = map[string]string{cluster.LabelMovedTo: old.Labels[cluster.LabelMoveTo]}
 	tx.recordFor(Moving, s, t.ID, "replaces a task on "+hostname(tx.nodes[old.NodeID])+" to even out the cluster")
 	s.handovers[old.Slot] = handover{old.ID, t.ID}

@@ -50,9 +50,9 @@ func TestRebalanceMakesTheFewestMoves(t *testing.T) {
 			s.do("node add n%d", n)
 			for range r.IntN(14 / (n + 1)) {
 				if total++; seed%2 == 0 {
-					s.do("service web replicas=%d; run 1s", total)
+					s.do("service web order=start-first replicas=%d; run 1s", total)
 				} else {
-					s.do("service s%d; run 1s", total)
+					s.do("service s%d order=start-first; run 1s", total)
 				}
 			}
 		}

@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -66,6 +67,10 @@ func awaitStop(tx *draft, sl *slot, t, old *cluster.Task) bool {
 	}
 	if mixesVersions && !sl.allowsOverlap() {
 		return true // with stop-first, two versions of a replica must not run at once
+	}
+	isOnlyWriter := replicadata.IsSingle(sl.obj) && mayWriteToHost(old)
+	if (moved(t) || isOnlyWriter) && !sl.allowsOverlap() {
+		return true // a rebalance is not urgent, and a path that nodes share must not get a second writer
 	}
 	deadline := stopOrdered(tx, t, old).Add(stopLimit(tx, sl.service, &old.Spec))
 	if !tx.now.Before(deadline) {

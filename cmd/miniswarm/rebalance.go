@@ -33,7 +33,7 @@ func rebalanceCommand(e *cmdenv.Env) *cli.Command {
 		Name: "rebalance", Usage: "Redistribute replicas evenly across nodes", Category: cmdenv.GroupServices,
 		ArgsUsage: "[SERVICE...]",
 		Description: `Moves as few replicas as possible, for example after a node has returned. Each
-new task runs before the old one stops. Replicas with a local volume stay. To
+moves in its service's update order. Replicas with a local volume stay. To
 rebalance automatically, run 'miniswarm update --rebalance auto'.`,
 		UsageText: `miniswarm rebalance --dry-run
 miniswarm rebalance web api`,
@@ -45,10 +45,15 @@ miniswarm rebalance web api`,
 	}
 }
 
-// createdBy reports whether t is the replica's current task, and a rebalance created it.
-func createdBy(m api.ReplicaMove, t swarm.Task) bool {
-	return t.ServiceID == m.ServiceID && strings.HasSuffix(m.Replica, "."+strconv.Itoa(t.Slot)) &&
-		t.DesiredState == swarm.TaskStateRunning && t.Labels[cluster.LabelMovedTo] != ""
+// movedTask returns the newest task that a rebalance has created for a replica, or the zero task.
+func movedTask(m api.ReplicaMove, tasks []swarm.Task) (newest swarm.Task) {
+	for _, t := range tasks {
+		isOfReplica := t.ServiceID == m.ServiceID && strings.HasSuffix(m.Replica, "."+strconv.Itoa(t.Slot))
+		if isOfReplica && t.Labels[cluster.LabelMovedTo] != "" && t.ID != m.TaskID && t.CreatedAt.After(newest.CreatedAt) {
+			newest = t
+		}
+	}
+	return newest
 }
 
 func runRebalance(e *cmdenv.Env, c *cli.Context) error {
@@ -127,11 +132,16 @@ func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves
 			byID[t.ID] = t
 		}
 		moves = slices.DeleteFunc(moves, func(m api.ReplicaMove) bool {
-			created := func(t swarm.Task) bool { return createdBy(m, t) }
-			switch old := byID[m.TaskID]; {
-			case old.DesiredState != swarm.TaskStateRunning && slices.ContainsFunc(tasks, created):
+			old, next := byID[m.TaskID], movedTask(m, tasks)
+			switch isReplaced := old.DesiredState != swarm.TaskStateRunning; {
+			case isReplaced && next.DesiredState == swarm.TaskStateRunning && next.Status.State == swarm.TaskStateRunning:
 				fmt.Fprintf(out, "%s moved from %s to %s\n", m.Replica, m.From, m.To)
-			case old.DesiredState != swarm.TaskStateRunning:
+			case isReplaced && next.Status.State == swarm.TaskStateFailed && next.CreatedAt.After(old.CreatedAt):
+				failures = append(failures, fmt.Errorf("%s was stopped on %s, and has failed on %s: %s; "+
+					"'miniswarm task ls' shows its restarts", m.Replica, m.From, m.To, next.Status.Err))
+			case isReplaced && (next.DesiredState == swarm.TaskStateReady || next.DesiredState == swarm.TaskStateRunning):
+				return false // with stop-first, it starts now
+			case isReplaced:
 				fmt.Fprintf(out, "%s was replaced or removed during its move, for example by an update; "+
 					"'miniswarm rebalance --dry-run' shows what is left to move\n", m.Replica)
 			case old.Labels[cluster.LabelMoveError] != "":
