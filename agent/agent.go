@@ -264,6 +264,7 @@ func New(cfg Config) (*Agent, error) {
 		a.copies = volumehost.New(docker.CopyEngine{Adapter: cfg.VolumeCopies}, cfg.StateDir, a.log)
 		a.copies.IsShared = isOnSharedFileSystem
 		a.copies.Filled, a.copies.RemoveContainer = a.inventory.Filled, a.logRetainer.Remove
+		a.copies.HistoryLoaded = a.Redescribe
 	}
 	a.watcher = docker.NewWatcher(cfg.Engine, cfg.NodeID, a.log)
 	a.presence = docker.NewPresence(cfg.Engine, cfg.Ping, a.engineChanged)

@@ -37,7 +37,8 @@ var errNoManager = errors.New("no manager is known; name one with 'miniswarm rej
 func (a *Agent) runSessions(ctx context.Context) error {
 	first, cancel := context.WithTimeout(ctx, describeLimit)
 	a.describer.wait(first, describeLimit)
-	_ = a.inventory.Refresh(first) // without an engine, the report from before the restart holds
+	_ = a.inventory.Refresh(first)     // without an engine, the report from before the restart holds
+	_, _ = a.copies.LoadHistory(first) // or a later hello has it
 	cancel()
 	pauses, loggedRefusal := retry.Pauses{Min: minReconnect, Max: maxReconnect}, ""
 	defer func() {

@@ -118,6 +118,16 @@ func (d *describer) assume(last swarm.NodeDescription) {
 	}
 }
 
+// isKnown reports whether the description is the engine's.
+func (d *describer) isKnown() bool {
+	select {
+	case <-d.known:
+		return true
+	default:
+		return false
+	}
+}
+
 // wait waits for the engine's first response, but not longer than limit.
 func (d *describer) wait(ctx context.Context, limit time.Duration) {
 	select {
@@ -163,14 +173,15 @@ func (d *describer) ask(ctx context.Context) error {
 	same := reflect.DeepEqual(next, d.current)
 	d.current = next
 	d.mu.Unlock()
-	if !same {
-		d.changed()
-	}
 	d.once.Do(func() {
 		close(d.known)
+		same = false
 		d.log.Info("connected to the Docker Engine",
 			"version", info.ServerVersion, "hostname", info.Name, "cpus", info.NCPU,
 			"memory", next.Resources.MemoryBytes)
 	})
+	if !same {
+		d.changed()
+	}
 	return nil
 }

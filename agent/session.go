@@ -233,6 +233,10 @@ func (s *session) sendHello(running ...string) error {
 	s.describing.Lock()
 	defer s.describing.Unlock()
 	cfg := s.a.cfg
+	var history *protocol.VolumeHistory
+	if s.a.inventory.IsListed() && s.a.describer.isKnown() { // the leader compares it with both
+		history = s.a.copies.History()
+	}
 	description := cluster.WithVolumes(s.a.describer.description(), s.a.inventory.Report())
 	description = cluster.WithRestarting(description, s.a.restarting.Load())
 	_, sources := s.a.sources.state()
@@ -259,6 +263,7 @@ func (s *session) sendHello(running ...string) error {
 		Running:          running,
 		KeepsLogs:        retainsLogs,
 		LogServices:      logServices,
+		VolumeHistory:    history,
 	}})
 }
 
@@ -418,6 +423,7 @@ func (s *session) handleAssignments(as *protocol.Assignments) error {
 	s.assignmentsSeq = as.Seq
 	s.a.worker.apply(as)
 	s.a.copies.Register(as.HostData)
+	s.a.copies.StoreHistory(as.VolumeHistory)
 	s.a.sources.watch(&s.a.sources.needed, as.BindSources)
 	s.a.external.watch(&s.a.external.needed, as.ExternalVolumes)
 	if as.Node != nil && s.a.cfg.OnNode != nil {

@@ -155,6 +155,8 @@ type Hello struct {
 	// Running has the ids of the tasks whose containers run and were not told to stop. If the node was Down, those that
 	// have not been replaced continue. Only the first Hello of a session has it.
 	Running []string `json:",omitempty"`
+	// VolumeHistory is what the machine has stored, nil while the node cannot tell.
+	VolumeHistory *VolumeHistory `json:",omitempty"`
 }
 
 // Heartbeat shows that the agent is running.
@@ -266,6 +268,8 @@ type Assignments struct {
 	StaleData []string `json:",omitempty"`
 	// HostData has the paths that the node must register as volumes. Nil changes nothing.
 	HostData []cluster.HostData `json:",omitzero"`
+	// VolumeHistory is for the machine to store. Nil changes nothing.
+	VolumeHistory *VolumeHistory `json:",omitempty"`
 	// BindSources has the paths whose absence the node must report. Nil changes nothing.
 	BindSources []string `json:",omitzero"`
 	// ExternalVolumes is the same for volumes.

@@ -31,6 +31,7 @@ type sentAssignments struct {
 	hostData sentHostData
 	sources  sentSources
 	external sentSources
+	history  *sentVolumeHistory // nil until the node's own was adopted
 }
 
 func newSentAssignments() *sentAssignments {
@@ -117,7 +118,10 @@ func (a *sentAssignments) difference(
 	msg.HostData = a.hostData.difference(snap, nodeID)
 	msg.BindSources = a.sources.difference(snap, bindsource.Needed)
 	msg.ExternalVolumes = a.external.difference(snap, bindsource.NeededVolumes)
-	hasPaths := msg.HostData != nil || msg.BindSources != nil || msg.ExternalVolumes != nil
+	if a.history != nil {
+		msg.VolumeHistory = a.history.difference(snap, node)
+	}
+	hasPaths := msg.HostData != nil || msg.BindSources != nil || msg.ExternalVolumes != nil || msg.VolumeHistory != nil
 	changes := len(msg.Tasks) + len(msg.RemoveTasks) + len(msg.Networks) + len(msg.RemoveNetworks) +
 		len(msg.Secrets) + len(msg.RemoveSecrets) + len(msg.Configs) + len(msg.RemoveConfigs) + len(msg.Drained) +
 		len(msg.Readiness)

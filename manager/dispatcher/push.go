@@ -83,6 +83,9 @@ func (s *session) write(ctx context.Context) error {
 			return err
 		}
 		s.started()
+		if assignments.history == nil && s.historyAdopted.Load() { // before the snapshot, which must have the result
+			assignments.history = &sentVolumeHistory{}
+		}
 		snap := s.d.cfg.Store.Snapshot()
 		a := assignments.difference(snap, s.nodeID, s.d.drained, readiness.changes(ctx, snap))
 		if keeping := s.logKeeping.difference(snap, a); keeping != nil {

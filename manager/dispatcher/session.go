@@ -78,6 +78,7 @@ type session struct {
 	engineGone      atomic.Bool // from the latest hello
 	checksReadiness atomic.Bool // from the hello
 	checksExposed   atomic.Bool // see protocol.Hello
+	historyAdopted  atomic.Bool // see adoptVolumeHistory
 	logs            tasklog.Client
 	proxy           sessionProxy
 
@@ -289,6 +290,9 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	s.checksReadiness.Store(h.Readiness)
 	s.checksExposed.Store(h.ExposedReadiness)
 	s.engineGone.Store(h.EngineGone)
+	if err := s.adoptVolumeHistory(ctx, h); err != nil {
+		return explainedError{err}
+	}
 	noDataPlane := !h.DataPlane
 	patch := cluster.NodePatch{
 		Status:      new(s.status()),

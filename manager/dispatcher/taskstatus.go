@@ -19,6 +19,9 @@ import (
 
 // storeDescription stores a changed description of the node, and whether its engine is gone.
 func (s *session) storeDescription(ctx context.Context, h *protocol.Hello) error {
+	if err := s.adoptVolumeHistory(ctx, h); err != nil {
+		return err
+	}
 	patch := cluster.NodePatch{Description: s.description(h)}
 	if s.engineGone.Swap(h.EngineGone) != h.EngineGone {
 		patch.Status = new(s.status())

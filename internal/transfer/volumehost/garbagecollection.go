@@ -26,12 +26,14 @@ const (
 	unfinishedLife = 24 * time.Hour
 )
 
-// Run resumes containers that an earlier daemon left paused, registers host data, and collects garbage, until ctx ends.
+// Run resumes containers that an earlier daemon left paused. It then registers host data, stores the history of the
+// volumes, and collects garbage, until ctx ends.
 func (h *Host) Run(ctx context.Context) error {
 	defer h.ends.forget(func(endKey, *end) bool { return true })
-	var registering sync.WaitGroup
-	defer registering.Wait()
-	registering.Go(func() { h.registerForever(ctx) })
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	loops.Go(func() { h.registerForever(ctx) })
+	loops.Go(func() { h.storeHistoryForever(ctx) })
 	h.pauser.resumeLeftover(ctx)
 	for {
 		var again <-chan time.Time

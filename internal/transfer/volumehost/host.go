@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"io"
 	"io/fs"
 	"log/slog"
@@ -42,6 +43,8 @@ type Host struct {
 	SpaceNeeded func() map[string]int64
 	// IsShared reports whether a path is on a network file system.
 	IsShared func(path string) bool
+	// HistoryLoaded is called when [Host.History] has become known.
+	HistoryLoaded func()
 
 	engine       engineclient.CopyEngine
 	stateDir     string
@@ -55,6 +58,9 @@ type Host struct {
 	registerDue  wakeup.Signal
 	disks        dataDisks
 	known        knownContainers
+
+	history, sentHistory atomic.Pointer[protocol.VolumeHistory]
+	historyDue           wakeup.Signal
 }
 
 // New returns a host that notes paused containers and data disks in stateDir.
@@ -66,6 +72,7 @@ func New(engine engineclient.CopyEngine, stateDir string, log *slog.Logger) *Hos
 		idle:     idleTimes{byHome: map[string]*idleTime{}},
 		disks:    dataDisks{dir: filepath.Join(stateDir, "disks")},
 		IsShared: func(string) bool { return false }, stateDir: stateDir,
+		HistoryLoaded: func() {}, historyDue: wakeup.New(),
 	}
 }
 

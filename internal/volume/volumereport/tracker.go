@@ -68,6 +68,7 @@ type Tracker struct {
 
 	mu       sync.Mutex
 	volumes  map[string]*entry // guarded by mu; by name
+	isListed bool              // guarded by mu; the engine has responded
 	omitted  int               // guarded by mu; volumes beyond the Limit
 	quiet    time.Duration     // guarded by mu; the least time between two reports of sizes
 	reported time.Time         // guarded by mu; when sizes were reported last
@@ -141,6 +142,16 @@ func (t *Tracker) Report() (volumes []cluster.NodeVolume) {
 		volumes = append(volumes, cluster.NodeVolume{Name: name, Size: t.volumes[name].reported})
 	}
 	return volumes
+}
+
+// IsListed reports whether the report comes from the engine.
+func (t *Tracker) IsListed() bool {
+	if t == nil {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.isListed
 }
 
 // Run follows the engine and measures the volumes until ctx ends.
@@ -308,8 +319,8 @@ func (t *Tracker) replace(all []*volume.Volume, users map[string][]container.Sum
 		}
 		e.engine, next[v.Name] = v, e
 	}
-	changed = changed || len(next) != len(t.volumes)
-	t.volumes = next
+	changed = changed || len(next) != len(t.volumes) || !t.isListed
+	t.volumes, t.isListed = next, true
 	return changed
 }
 
