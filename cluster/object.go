@@ -213,8 +213,7 @@ type Service struct {
 	// GuardAuthors says who has set each access restriction. An entry outlasts its restriction, because a rollback may
 	// bring the restriction back.
 	GuardAuthors GuardAuthors `json:",omitempty"`
-	// WaitsForData is set if a single replica waits for its anonymous volumes and writable files by default. Services
-	// from before [FeatureAllData] lack it: they may be caches that rely on failing over.
+	// WaitsForData makes a leader of 0.10 keep a single replica with its anonymous volumes and writable files.
 	WaitsForData bool `json:",omitempty"`
 }
 

@@ -24,8 +24,7 @@ type Volume struct {
 	Outdated []OutdatedVolume `json:",omitempty"`
 	// Copies are standby copies. A node does not report them as volumes, and no task uses them.
 	Copies []SpareCopy `json:",omitempty"`
-	// Hostnames has the names of the nodes in Outdated and of the sources of Copies, by id, because nodes are removed.
-	// A name is empty once a machine of that name has joined again.
+	// Hostnames has the names of the nodes in Outdated that a recovery has removed, by id.
 	Hostnames map[string]string `json:",omitempty"`
 	// Reported has those of the [Volume.Originals] that have reported the volume. So a report without it says that the
 	// volume is gone, and does not merely lag.

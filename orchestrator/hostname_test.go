@@ -31,7 +31,7 @@ func TestAReplicaWithDataPassesOnItsHostname(t *testing.T) {
 		"service db replicas=3;fail db.1":                    false,
 		"service db order=start-first image=app:2":           false,
 
-		"node down n1;node rm n1;run 1m;node add n2;service db force=1": true,
+		"node down n1;node rm n1;run 1m;node add n2;volume give-up data n1": true,
 	} {
 		for kind, list := range mounts {
 			s := newSim(t)

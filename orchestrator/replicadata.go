@@ -81,8 +81,10 @@ func (pc *placer) withReplicaVolumes(s *service, t *cluster.Task, v volumeplace.
 	}
 	n := pc.tx.nodes[replicadata.NodeOf(pc.tx.snap, holder)]
 	mayWait := isWorthWaitingFor(pc.tx.snap, t) && pc.tx.now.Before(graceEnd(pc.tx, t, holder))
-	if n.restarting() && mayWait {
-		v.Wait = waitReason(n, "the data in "+dataPaths(pc.tx.snap, t))
+	// The daemon may have stopped before a single replica has saved its data, as Redis does when it stops.
+	mayHaveSaved := replicadata.Waits(pc.tx.snap, s.obj) && possibleDataPaths(pc.tx.snap, t) != ""
+	if n.restarting() && (mayWait || mayHaveSaved && pc.tx.now.Before(graceEnd(pc.tx, t, holder))) {
+		v.Wait = waitReason(n, "the data in "+possibleDataPaths(pc.tx.snap, t))
 		return v
 	}
 	if !n.keepsTasks() {
@@ -128,7 +130,7 @@ func lastWriter(tx *draft, s *service) *cluster.Task {
 // assignReplicaVolumes returns t with the replica volumes that it gets on a node. s may be nil.
 func assignReplicaVolumes(tx *draft, s *service, t *cluster.Task, node string) *cluster.Task {
 	next := *t
-	next.Labels = labelsWithHostname(tx, s, t)
+	next.Labels = volumeplace.WithoutGivenUp(labelsWithHostname(tx, s, t))
 	if s == nil || !replicadata.Kept(tx.snap, s.obj) {
 		if replicadata.Holds(t) { // the service has opted out while the task was waiting
 			next.Labels = replicadata.WithPaths(next.Labels, nil, nil)

@@ -14,13 +14,14 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// simWithReplicaVolumes returns a cluster in which db has data on n2, although the scheduler prefers n1.
+// simWithReplicaVolumes returns a cluster in which db has data on n2, although the scheduler prefers n1. Unless
+// stays is set, db is autoscaled, and so does not wait for its node.
 func simWithReplicaVolumes(t *testing.T, stack, stays string) (s *sim, holder string) {
 	s = newSim(t)
 	s.runScript("node add n2\n\nservice other replicas=2\n\nservice db\n\nrun 1m\n\nnode add n1\n")
 	s.commit(cluster.CreateOf(&cluster.Release{ID: "r", Stack: "deployed"}))
 	s.setService("db", func(c *cluster.Service) {
-		c.Spec.Labels = map[string]string{stacklabel.Key: stack, cluster.LabelStayWithVolumes: stays}
+		c.Spec.Labels, c.Spec.Mode.Replicated = dataLabels(stack, stays), &swarm.ReplicatedService{Replicas: new(uint64(1))}
 	})
 	for task := range s.state.Snapshot().TasksOfService("db") {
 		c := *task
@@ -28,6 +29,14 @@ func simWithReplicaVolumes(t *testing.T, stack, stays string) (s *sim, holder st
 		s.commit(cluster.UpdateOf(&c))
 	}
 	return s, holder
+}
+
+func dataLabels(stack, stays string) map[string]string {
+	labels := map[string]string{stacklabel.Key: stack, cluster.LabelStayWithVolumes: stays}
+	if stays == "" {
+		labels[cluster.LabelAutoscale] = "max=4,cpu=1"
+	}
+	return labels
 }
 
 func TestAReplicaPrefersItsReplicaVolumes(t *testing.T) {
@@ -159,9 +168,8 @@ func TestADrainWaitsForWhatAReplicaWritesWhenItStops(t *testing.T) {
 func (s *sim) groupWithDB(stays string) {
 	for _, name := range []string{"db", "other"} {
 		s.setService(name, func(c *cluster.Service) {
-			c.Spec.Labels = map[string]string{
-				stacklabel.Key: "deployed", cluster.LabelStayWithVolumes: stays, cluster.LabelPlacementGroup: `{"Name":"db"}`,
-			}
+			c.Spec.Labels = dataLabels("deployed", stays)
+			c.Spec.Labels[cluster.LabelPlacementGroup] = `{"Name":"db"}`
 		})
 	}
 }
@@ -230,6 +238,21 @@ func TestAReplicaWaitsForARebootOfTheNodeWithItsReplicaVolumes(t *testing.T) {
 		s.runScript("node up n2")
 		if s.run(time.Minute); s.runsOn("db") != tc.want {
 			t.Errorf("%s: want db on %s:\n%s", tc.name, tc.want, s.table("db"))
+		}
+	}
+}
+
+// Redis first writes when the shutdown of its machine stops it, and the daemon may have stopped before.
+func TestASingleReplicaWaitsForARebootBeforeItHasWritten(t *testing.T) {
+	for away, want := range map[time.Duration]string{rebootGrace - time.Second: "n2", rebootGrace + time.Second: "n1"} {
+		s, holder := simWithReplicaVolumes(t, "deployed", "true")
+		s.reportWritten(holder, nil)
+		s.runScript("node upgrade n2") // an older one does not report writes
+		s.beginReboot("n2")
+		s.run(away)
+		s.runScript("node up n2")
+		if s.run(time.Minute); s.runsOn("db") != want {
+			t.Errorf("after %s, want db on %s:\n%s", away, want, s.table("db"))
 		}
 	}
 }

@@ -203,7 +203,7 @@ func (pc *placer) bookNode(
 	} else if v.MissingPaths != "" {
 		res.Explanation += "; it must avoid the nodes that lack a current copy of " + v.MissingPaths
 	} else if len(v.Avoid) > 0 {
-		res.Explanation += "; it must avoid the nodes on which its volume is outdated, see 'miniswarm volume ls'"
+		res.Explanation += "; it must avoid the nodes on which its volume is outdated or missing, see 'miniswarm volume ls'"
 	}
 	return pl, &res.Decision, res.Explanation
 }

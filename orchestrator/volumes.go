@@ -148,10 +148,6 @@ func (pc *placer) bookVolumeNode(
 	switch {
 	case n.lost():
 		lack = "the node is down"
-		place := volumeplace.Place{Volume: v.Volume, Node: v.Node}
-		if how := volumeplace.HowToGoOn(pc.tx.snap, s.obj, place); how != "" {
-			lack += ", but " + how
-		}
 	case !n.keepsTasks():
 		lack = "the node is drained"
 	case n.paused() && !isReplicaVolume && !volumeplace.Interrupted(pc.tx.snap, t, n.id):

@@ -53,7 +53,7 @@ func withVolume(d swarm.NodeDescription, v cluster.NodeVolume) swarm.NodeDescrip
 
 // volumeCommand does what users and the leader's loop for transfers do:
 //
-//	volume has NAME NODE BYTES, volume rm NAME NODE, volume copy|hold NAME FROM TO, volume moved|failed NAME
+//	volume has NAME NODE BYTES, volume rm|give-up NAME NODE, volume copy|hold NAME FROM TO, volume moved|failed NAME
 func (s *sim) volumeCommand(args []string) error {
 	name, old := args[1], s.state.Snapshot().Volume(args[1])
 	v, store := cluster.Volume{Name: name}, cluster.CreateOf
@@ -78,6 +78,11 @@ func (s *sim) volumeCommand(args []string) error {
 			return nil
 		}
 		forget(args[2])
+	case "give-up":
+		s.commit(volumeplace.GiveUp(s.state.Snapshot(), volumeplace.Place{Volume: name, Node: args[2]})...)
+		if old == nil {
+			return nil
+		}
 	case "copy":
 		v.Copies = []cluster.SpareCopy{{From: args[2], Node: args[3], Taken: s.now}}
 	case "hold":
@@ -93,7 +98,7 @@ func (s *sim) volumeCommand(args []string) error {
 					v.Outdated[i].MovedTo = m.To
 				}
 			}
-			v.Outdated = append(v.Outdated, cluster.OutdatedVolume{Node: m.From, MovedTo: m.To})
+			v.Outdated = append(v.Outdated, cluster.OutdatedVolume{Node: m.From, MovedTo: m.To, Since: s.now})
 		}
 	default:
 		return fmt.Errorf("unknown volume command %s", args[0])

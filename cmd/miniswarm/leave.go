@@ -113,8 +113,7 @@ func volumesLeftBehind(containers []container.Summary) string {
 		return ""
 	}
 	return "\nWarning: these volumes stay on this machine:\n" + strings.Join(slices.Sorted(maps.Keys(lines)), "") +
-		`Replicas pinned to them stay pending. To reuse the data, join again; then run
-'miniswarm node rm' for the old entry and 'miniswarm service update --force SERVICE'.
+		`Replicas pinned to them stay pending. They start if this machine joins again with the same host name.
 To retire a machine, first drain it with 'miniswarm node update --move-volumes'.
 `
 }

@@ -108,8 +108,6 @@ type Restored struct {
 	Inconsistent []string `json:",omitempty"`
 	// Waiting has a text for each reason that keeps a service from starting.
 	Waiting []string
-	// Resume has the services whose replicas wait only for Namesakes, and need a forced update after the imports.
-	Resume []string `json:",omitempty"`
 	// Domains are the domains whose DNS records must point to this machine.
 	Domains []string
 }

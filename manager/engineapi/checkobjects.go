@@ -3,6 +3,7 @@ package engineapi
 import (
 	"errors"
 	"fmt"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"net/http"
 	"slices"
 	"strings"
@@ -34,7 +35,7 @@ func checkObjects(c Manager, w http.ResponseWriter, r *http.Request, req api.Che
 	if err != nil {
 		return err
 	}
-	check := objectCheck{snap: snap, problems: []api.Problem{}}
+	check := objectCheck{snap: snap, isEmpty: asksIfEmpty(r.Context(), c), problems: []api.Problem{}}
 	for _, spec := range req.Secrets {
 		if err := admitContent(r, snap, &cluster.Secret{Secret: swarm.Secret{Spec: spec}}); err != nil {
 			check.add("secret", spec.Name, err)
@@ -91,6 +92,7 @@ type objectCheck struct {
 	// groups and groupProblems are the result of formGroups.
 	groups        map[string]string
 	groupProblems []api.Problem
+	isEmpty       func(volumeplace.Place) bool
 }
 
 // withNewNames returns a cluster in which the services that a request renames are found by their new names.
@@ -140,6 +142,7 @@ func (c *objectCheck) add(kind, name string, err error) {
 // returns the services that are accepted.
 func (c *objectCheck) apply(r *http.Request, req *api.CheckRequest) (valid []swarm.ServiceSpec, err error) {
 	sim := dryrun.New(c.snap, time.Now())
+	sim.IsEmpty = c.isEmpty
 	admitIn(sim, r) // the request has no registry credentials, so the registries are queried later
 	if err := sim.Apply(&dryrun.Request{Remove: req.Remove}); err != nil {
 		return nil, err

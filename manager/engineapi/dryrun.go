@@ -101,6 +101,7 @@ func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req d
 			return err
 		}
 		pulls := admitIn(sim, r)
+		sim.IsEmpty = asksIfEmpty(r.Context(), c)
 		if err := sim.Apply(&req); err != nil {
 			return s.explainUnknownNetwork(r.Context(), err)
 		}

@@ -235,7 +235,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 				restrictionNotes = rules.KeptByRollback(svc.Spec, svc.PreviousSpec.Labels)
 			}
 		} else {
-			if err := specs.CheckFurtherReplicas(snap, resolved, svc); err != nil {
+			if err := specs.CheckFurtherReplicas(snap, resolved, svc, asksIfEmpty(r.Context(), c)); err != nil {
 				return nil, err
 			}
 			err = specs.Update(&next, resolved, version, creds)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -47,6 +49,16 @@ func listVolumes(c Manager, w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	return reply(w, http.StatusOK, list)
+}
+
+// asksIfEmpty returns a function that asks a node whether a volume is empty now. Without a response, it is not.
+func asksIfEmpty(ctx context.Context, c Manager) func(volumeplace.Place) bool {
+	return func(p volumeplace.Place) bool {
+		ctx, cancel := context.WithTimeout(ctx, volumereport.AskLimit)
+		defer cancel()
+		a, err := volumereport.Ask(ctx, c.Dial, p.Node, volumereport.Query{Names: []string{p.Volume}, Measure: true})
+		return err == nil && !slices.ContainsFunc(a.Volumes, func(v volumereport.Volume) bool { return !v.Exact || v.Size > 0 })
+	}
 }
 
 // removeVolume removes a volume, or copies of it. Deleting many files takes long, so there is no time limit.

@@ -46,7 +46,13 @@ func TestAMissingVolumeComesBackFromItsCopy(t *testing.T) {
 	run("volume ls", false, "vm2 (missing)", "gone from its node")
 	run(create+journal, true, "which no longer has it", "volume move --from-copy lost vm1")
 	run("doctor", true, "volume lost is missing")
-	run("service update --force db", false, "db.1 starts with an empty volume lost")
+	run("service update --force db", true, "which no longer has it", "volume rm --force --node vm2 lost")
+	run("volume rm --node vm2 lost", true, "service db waits for")
+	run("node update --availability pause vm1", false) // the steps below need the new volume on vm2
+	run("node update --availability pause vm3", false)
+	run("volume rm --force --node vm2 lost", false)
+	c.waitRunning(t, "db", 1)
+	run("node update --availability active vm1", false)
 	run("volume copy lost vm1", true, "is of an earlier volume")
 	run("volume move lost vm1", true, "is of an earlier volume")
 

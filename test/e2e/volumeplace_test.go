@@ -64,14 +64,15 @@ services:
 	says(out, err, false, "Warning: found_db.1 cannot run")
 	c.typed(t, "node update --availability active vm3")
 
-	// A constraint that names another node is obeyed with a warning. After that, the name is on two nodes.
+	// A constraint that names another node leaves the replica with its data.
 	out, err = try("service update --dry-run --constraint-add node.hostname==vm2 found_db")
-	says(out, err, false, "leaves the data of volume found_data on vm3")
-	out, err = c.Output(t.Context(), "vm1", "sh", "-c",
-		c.binary+" service update --constraint-add node.hostname==vm2 found_db 2>&1")
-	says(out, err, false, "leaves the data of volume found_data on vm3", "volume move found_data")
+	says(out, err, false, "found_db.1 will not start", "volume move found_data")
+	// Another service gets a volume of its own there. After that, the name is on two nodes.
+	c.typed(t, "service create --name other --update-monitor 1s --constraint node.hostname==vm2 "+
+		"--mount source=found_data,target=/data", c.witness+":1")
 	// An empty volume is no rival once its node has measured it.
-	c.typed(t, "service cp", writeFile(t, "other", "other data"), "found_db.1:/data/")
+	c.typed(t, "service cp", writeFile(t, "other", "other data"), "other.1:/data/")
+	c.typed(t, "service rm other")
 	c.typed(t, "stack rm found")
 	out, err = try("stack deploy found -c", stack(""))
 	says(out, err, true, "does not start without its data", "found_data on each of vm2", "vm3")

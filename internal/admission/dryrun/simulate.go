@@ -136,6 +136,8 @@ type Simulation struct {
 	Admit func(*cluster.Snapshot, []cluster.Change) ([]cluster.Change, error)
 	// AdmitSpec, if set, may change or refuse a spec before it is checked, and also returns notes. old may be nil.
 	AdmitSpec func(_ *cluster.Snapshot, _ *swarm.ServiceSpec, old *cluster.Service) ([]string, error)
+	// IsEmpty, if set, asks a node about a volume, see [volumeplace.Split].
+	IsEmpty func(volumeplace.Place) bool
 	// LabelsOf, if set, returns the labels of a new secret or config, of which a request has only the name.
 	LabelsOf func(name string) map[string]string
 
@@ -272,7 +274,7 @@ func (s *Simulation) applyService(req Service) error {
 	if err := specs.Validate(snap, spec, old); err != nil {
 		return err
 	}
-	if err := specs.CheckFurtherReplicas(snap, spec, old); err != nil {
+	if err := specs.CheckFurtherReplicas(snap, spec, old, s.IsEmpty); err != nil {
 		return err
 	}
 	if old == nil {

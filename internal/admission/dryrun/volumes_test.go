@@ -1,6 +1,9 @@
 package dryrun
 
 import (
+	"fmt"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -102,7 +105,7 @@ func site(replicas uint64) edit {
 	}
 }
 
-func TestASiteIsNotScaledAwayFromItsData(t *testing.T) {
+func TestAServiceIsNotScaledAwayFromItsData(t *testing.T) {
 	first := func(s *swarm.ServiceSpec) *mount.Mount { return &s.TaskTemplate.ContainerSpec.Mounts[0] }
 	for name, tc := range map[string]struct {
 		edit    edit
@@ -112,7 +115,9 @@ func TestASiteIsNotScaledAwayFromItsData(t *testing.T) {
 		"two nodes":        {constrain("node.hostname!=node1"), true},
 		"the node with it": {constrain("node.hostname==node2"), false},
 		"no more replicas": {site(1), false},
-		"no domain":        {func(s *swarm.ServiceSpec) { s.Labels = nil }, false},
+		"no domain":        {func(s *swarm.ServiceSpec) { s.Labels = nil }, true},
+		"another node":     {constrain("node.hostname==node3"), true},
+		"separate copies":  {func(s *swarm.ServiceSpec) { s.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 1} }, false},
 		"a cache":          {func(s *swarm.ServiceSpec) { s.Labels[cluster.LabelStayWithVolumes] = "false" }, false},
 		"a new volume":     {func(s *swarm.ServiceSpec) { first(s).Source = "other" }, false},
 		"behind a new volume": {func(s *swarm.ServiceSpec) {
@@ -124,8 +129,79 @@ func TestASiteIsNotScaledAwayFromItsData(t *testing.T) {
 		s := Service{ID: w.Snapshot().ServiceNamed("db").ID, Spec: withData(site(3), tc.edit)}
 		w.must(specs.Normalize(&s.Spec, specs.MaxAPIVersion))
 		err := In(w.World).Apply(&Request{Services: []Service{s}})
-		if (err != nil) != tc.refused || err != nil && !strings.Contains(err.Error(), "add node.hostname==node2 db") {
+		if (err != nil) != tc.refused || err != nil && !strings.Contains(err.Error(), "add node.hostname==node2") {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func replicas(n uint64) edit {
+	return func(s *swarm.ServiceSpec) { s.Mode.Replicated = &swarm.ReplicatedService{Replicas: &n} }
+}
+
+// hasData makes a node report the volume with a size.
+func (w dataWorld) hasData(node string, size int64) {
+	n := *w.node(node)
+	n.Description = cluster.WithVolumes(n.Description, []cluster.NodeVolume{{Name: "data", Size: size}})
+	w.must(w.Commit(cluster.UpdateOf(&n)))
+}
+
+func TestScalingIsRefusedOnlyIfItSplitsTheDataOfOneReplica(t *testing.T) {
+	for name, tc := range map[string]struct {
+		before           func(dataWorld)
+		isEmpty, refused bool
+	}{
+		"with data":                  {before: func(dataWorld) {}, refused: true},
+		"empty":                      {before: func(dataWorld) {}, isEmpty: true},
+		"from 0":                     {before: func(w dataWorld) { w.deploy(replicas(0)) }, refused: true},
+		"an unused volume elsewhere": {before: func(w dataWorld) { w.hasData("node3", 1024) }, refused: true},
+		"created with two":           {before: func(w dataWorld) { w.removeDB(); w.deploy(replicas(2)) }},
+		"created with two, and scaled down": {
+			before: func(w dataWorld) { w.removeDB(); w.deploy(replicas(2)); w.deploy(replicas(1)) },
+		},
+	} {
+		w := newDataWorld(t)
+		tc.before(w)
+		s := Service{ID: w.Snapshot().ServiceNamed("db").ID, Spec: withData(replicas(3))}
+		w.must(specs.Normalize(&s.Spec, specs.MaxAPIVersion))
+		sim := In(w.World)
+		sim.IsEmpty = func(volumeplace.Place) bool { return tc.isEmpty }
+		if err := sim.Apply(&Request{Services: []Service{s}}); (err != nil) != tc.refused {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestReadersRunWhereverTheDataSetIs(t *testing.T) {
+	reads := func(s *swarm.ServiceSpec) { s.Name, s.TaskTemplate.ContainerSpec.Mounts[0].ReadOnly = "reader", true }
+	job := func(s *swarm.ServiceSpec) {
+		s.Mode.ReplicatedJob = &swarm.ReplicatedJob{MaxConcurrent: new(uint64(4)), TotalCompletions: new(uint64(4))}
+	}
+	for name, tc := range map[string]struct {
+		mode      edit
+		hasWriter bool
+		sizes     [3]int64
+		want      string
+	}{
+		"a job":               {job, false, [3]int64{1, 1, 1}, "node1 node2 node3"},
+		"replicas":            {replicas(4), false, [3]int64{1, 1, 0}, "node1 node2"},
+		"one copy":            {replicas(4), false, [3]int64{cluster.UnknownSize, 0, 1}, "node3"},
+		"a job with a writer": {job, true, [3]int64{1, 1, 1}, "node2"},
+	} {
+		w := newDataWorld(t)
+		if !tc.hasWriter {
+			w.removeDB()
+		}
+		for i, size := range tc.sizes {
+			w.hasData(fmt.Sprint("node", i+1), size)
+		}
+		w.deploy(reads, tc.mode)
+		var nodes []string
+		for task := range w.Snapshot().TasksOfService(w.Snapshot().ServiceNamed("reader").ID) {
+			nodes = append(nodes, nodename.In(w.Snapshot(), task.NodeID))
+		}
+		if slices.Sort(nodes); strings.Join(slices.Compact(nodes), " ") != tc.want {
+			t.Errorf("%s: the readers are on %v, want %s", name, nodes, tc.want)
 		}
 	}
 }
@@ -153,16 +229,23 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 		"updated": {func(w dataWorld) string { return w.deploy(force) }, "start  db.1 on node2|!note:"},
 		"sent to another node": {
 			func(w dataWorld) string { return w.deploy(constrain("node.hostname==node3")) },
-			"db.1 leaves the data of volume data on node2 behind, and starts with an empty volume|volume move data|" +
-				"to return to it, use the constraint node.hostname==node2|" +
-				"start  db.1 on node3",
+			"db.1 will not start: waits for node node2|volume move data|!start  ",
 		},
-		"sent back": {
+		"deployed again for another node": {
+			func(w dataWorld) string { w.removeDB(); return w.deploy(constrain("node.hostname==node3")) },
+			"db.1 will not start: waits for node node2|!start  ",
+		},
+		"deployed again for another node, without data": {
 			func(w dataWorld) string {
-				w.deploy(constrain("node.hostname==node3"))
-				return w.deploy(constrain("node.hostname!=node3"))
+				w.removeDB()
+				w.hasData("node2", 0)
+				return w.deploy(constrain("node.hostname==node3"))
 			},
-			"data on node3 behind, and starts with the volume data on node2|start  db.1 on node2",
+			"start  db.1 on node3|!note:",
+		},
+		"another service on another node": {
+			func(w dataWorld) string { return w.deploy(named("standby"), constrain("node.hostname==node3")) },
+			"starts with an empty volume, not with the data of volume data on node2|start  standby.1 on node3",
 		},
 		"a constraint on labels": {
 			func(w dataWorld) string { return w.deploy(constrain("node.labels.disk!=ssd")) },
@@ -170,16 +253,14 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 		},
 		"copied by hand to the node that gets the label": {
 			func(w dataWorld) string {
-				n := *w.node("node3")
-				n.Description = cluster.WithVolumes(n.Description, []cluster.NodeVolume{{Name: "data", Size: 1024}})
-				w.must(w.Commit(cluster.UpdateOf(&n)))
+				w.hasData("node3", 1024)
 				return w.deploy(constrain("node.labels.disk!=ssd"))
 			},
-			"db.1 will not start|continue with the volume of that name on node3 (1 KiB)|constraint node.hostname==NODE",
+			"db.1 will not start|continue with the volume of that name on node3 (1 KiB)|volume move --from-copy --force data",
 		},
 		"the name on two nodes": {
-			func(w dataWorld) string { w.deploy(constrain("node.hostname==node3")); w.removeDB(); return w.deploy() },
-			"db.1 will not start: cannot tell|each of node2, node3|!start  ",
+			func(w dataWorld) string { w.hasData("node3", 1024); w.removeDB(); return w.deploy() },
+			"db.1 will not start: cannot tell|each of node2, node3 (1 KiB)|!start  ",
 		},
 		"set free": {
 			func(w dataWorld) string {
@@ -189,20 +270,13 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 			},
 			"db can start on any node, without the data of volume data on node2",
 		},
-		"scaled up": {
-			func(w dataWorld) string {
-				return w.deploy(func(s *swarm.ServiceSpec) {
-					s.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(2))}
-				})
-			},
-			"each node has its own volume data|!leaves",
-		},
 		"a new site with two replicas": {
 			func(w dataWorld) string { return w.deploy(named("blog"), site(2)) }, "each node has its own volume data",
 		},
 		"active again after its data has moved": {
 			func(w dataWorld) string {
 				w.deploy(constrain("node.hostname==node3"))
+				w.hasData("node3", 1024)
 				old := cluster.OutdatedVolume{Node: w.node("node2").ID, MovedTo: w.node("node3").ID}
 				w.must(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Outdated: []cluster.OutdatedVolume{old}})))
 				w.changeNode2(drain)
@@ -243,7 +317,7 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 		},
 		"its node is removed": {
 			func(w dataWorld) string { return w.changeNode2(nil) },
-			"db.1 waits for the data of its volume data|update --force db|deploy it again|db.1 from node2 must wait",
+			"db.1 waits for the data of its volume data|volume rm --force --node 000|deploy it again|db.1 from node2 must wait",
 		},
 		"its node is removed, and there is a spare copy": {
 			func(w dataWorld) string {
@@ -258,8 +332,7 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 		},
 		"forced after the removal": {
 			func(w dataWorld) string { w.changeNode2(nil); return w.deploy(force) },
-			"db.1 abandons the data that volume data had on a removed node, " +
-				"and starts with an empty volume|start  db.1",
+			"db.1 will not start: its volume data was on node|!start  ",
 		},
 		"a job is forced after the removal": {
 			func(w dataWorld) string {
@@ -273,17 +346,7 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 				w.changeNode2(nil)
 				return w.deploy(job, force)
 			},
-			"db abandons the data that volume data had on a removed node|!will not start",
-		},
-		"a removed node has joined again with data that had moved": {
-			func(w dataWorld) string {
-				w.deploy(constrain("node.hostname==node3"))
-				w.removeDB()
-				old := cluster.OutdatedVolume{Node: "gone", MovedTo: w.node("node3").ID}
-				w.must(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Outdated: []cluster.OutdatedVolume{old}})))
-				return w.deploy()
-			},
-			"each of node2, node3|the data was moved to node3 from a node that was removed",
+			"db will not start: its volume data was on node|!start  ",
 		},
 		"a service of a stack joins a volume that a later one mounts beside its own": {
 			func(w dataWorld) string {

@@ -8,11 +8,17 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// CheckFurtherReplicas refuses additional replicas of a service with a domain if they would not share its local
-// volumes: visitors would get different files from each replica. current is nil for a new service. The check is not
-// part of [Validate], because it must not block a rollback.
-func CheckFurtherReplicas(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.Service) error {
-	if why := volumeplace.SplitSite(snap, current, &cluster.Service{Service: swarm.Service{Spec: spec}}); why != "" {
+// CheckFurtherReplicas refuses additional replicas that would lack a service's data, see [volumeplace.Split]. current is
+// nil for a new service. The check is not part of [Validate], because it must not block a rollback.
+func CheckFurtherReplicas(
+	snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.Service, isEmpty func(volumeplace.Place) bool,
+) error {
+	if current == nil {
+		return nil
+	}
+	next := *current
+	next.Spec = spec
+	if why := volumeplace.Split(snap, current, &next, isEmpty); why != "" {
 		return httpapi.InvalidArgumentf("%s", why)
 	}
 	return nil

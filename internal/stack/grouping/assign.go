@@ -125,7 +125,7 @@ func Assign(snap *cluster.Snapshot, d Deployment, now time.Time) Result {
 func (a *assigner) membersOf(services []*cluster.Service, directories map[string][]api.HostDirectory) (all []*member) {
 	for _, s := range services {
 		if old := a.snap.Service(s.ID); old != nil {
-			if why := a.volumes.StartsEmpty(a.snap, old, s); why != "" {
+			if why := a.volumes.AwayFromData(a.snap, old, s); why != "" {
 				a.refuse(s.Spec.Name, "%s", why)
 			}
 		}

@@ -273,12 +273,12 @@ func TestJoiningAbandonsNoReplicaData(t *testing.T) {
 	w := newWorld(t)
 	w.deploy("a | cache")
 	w.giveReplicaData("cache")
-	w.says(w.deploy("a | cache env=2 | proxy socket"), "miniswarm volume move cache.1_data-")
-	w.expect("a:1 cache:2 proxy:1")
+	w.deploy("a env=2 | cache env=2 | proxy socket")
+	w.expect("a:2 cache:2 proxy:2")
 }
 
 func TestGroupWithReplicaDataAwaitsAnEngineRestart(t *testing.T) {
-	for returns, layout := range map[bool]string{true: "a:1 cache:1 proxy:1", false: "a:2 cache:2 proxy:2"} {
+	for returns, layout := range map[bool]string{true: "a:1 cache:1 proxy:1", false: "a:- cache:- proxy:-"} {
 		w := newWorld(t)
 		setMessage := func(message string) {
 			n := *w.node("node1")

@@ -16,7 +16,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -105,12 +104,8 @@ func elsewhere(snap *cluster.Snapshot, name, node string) string {
 	if len(others) == 0 || volumeplace.OnlyGlobalUsers(snap, name) {
 		return ""
 	}
-	for t := range snap.Tasks() { // a move would give up the data of the other replicas
-		if s := snap.Service(t.ServiceID); s != nil && t.Wanted() && statuscode.CauseOf(t) == cluster.CauseVolumeLost &&
-			slices.Contains(volumeplace.Names(t, nil), name) {
-			return fmt.Sprintf("Service %s waits for a volume %s of a removed node. When all that it waits for is "+
-				"imported, and the nodes are active, run 'miniswarm service update --force %[1]s'.", s.Spec.Name, name)
-		}
+	if len(lostNodes(snap, name)) > 0 { // a move would give up the data of the other replicas
+		return ""
 	}
 	here := nodename.In(snap, node)
 	advice := fmt.Sprintf("'miniswarm volume move %s %s --from-copy", name, here)
@@ -124,6 +119,16 @@ func elsewhere(snap *cluster.Snapshot, name, node string) string {
 	}
 	return fmt.Sprintf("Volume %s also has data on %s, and replicas that use it there stay there. "+
 		"To abandon that and continue with the imported data, run %s'.", name, names(snap, others), advice)
+}
+
+// lostNodes returns the removed nodes for whose volume of that name replicas wait.
+func lostNodes(snap *cluster.Snapshot, name string) (nodes []string) {
+	for _, p := range volumeplace.Lost(snap) {
+		if p.Volume == name {
+			nodes = append(nodes, p.Node)
+		}
+	}
+	return nodes
 }
 
 // afterImport makes the node's volume current, also in place of data that went with a removed node. from is the id of
@@ -141,7 +146,11 @@ func afterImport(snap *cluster.Snapshot, name, node, from string, now time.Time)
 			next.Outdated = append(next.Outdated, o)
 		}
 	}
-	for _, lost := range volumeplace.LostPins(snap, name) { // their placement groups follow the data
+	awaited := lostNodes(snap, name)
+	if len(awaited) > 1 { // each had its own data
+		awaited = slices.DeleteFunc(awaited, func(id string) bool { return id != from })
+	}
+	for _, lost := range append(awaited, volumeplace.LostPins(snap, name)...) { // replicas and groups follow the data
 		if !next.OutdatedOn(lost) {
 			next.Outdated = append(next.Outdated, cluster.OutdatedVolume{Node: lost, MovedTo: node, Since: now})
 		}

@@ -121,8 +121,8 @@ func TestAnImportSaysHowToUseItsData(t *testing.T) {
 
 // Each replica has its own volume of the name, so a move would give up that of another.
 func TestAnImportDoesNotAdviseToGiveUpAnotherReplicasData(t *testing.T) {
-	for want, mode := range map[string]swarm.ServiceMode{
-		"service update --force s'": {Replicated: &swarm.ReplicatedService{}}, "": {Global: &swarm.GlobalService{}},
+	for _, mode := range []swarm.ServiceMode{
+		{Replicated: &swarm.ReplicatedService{Replicas: new(uint64(2))}}, {Global: &swarm.GlobalService{}},
 	} {
 		s := &cluster.Service{}
 		s.ID, s.Spec.Name, s.Spec.Mode = "s", "s", mode
@@ -130,12 +130,36 @@ func TestAnImportDoesNotAdviseToGiveUpAnotherReplicasData(t *testing.T) {
 		txn := &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.CreateOf(s)}}
 		if mode.Replicated != nil {
 			waiting := volumeplace.Sample(s, 2)
-			waiting.ID, waiting.Details = "t", &cluster.StatusDetails{Cause: cluster.CauseVolumeLost}
+			waiting.ID, waiting.Labels = "t", map[string]string{cluster.LabelVolumeNode: "removed"}
 			txn.Changes = append(txn.Changes, cluster.CreateOf(waiting))
 		}
-		got := elsewhere(apply(t, state(t, "a", "", nil), txn), "db", "b")
-		if !strings.Contains(got, want) || strings.Contains(got, "volume move") {
-			t.Errorf("got %q, want %q", got, want)
+		if got := elsewhere(apply(t, state(t, "a", "", nil), txn), "db", "b"); got != "" {
+			t.Errorf("the advice is %q", got)
+		}
+	}
+}
+
+func TestAnImportTakesThePlaceOfTheVolumeThatAReplicaWaitsFor(t *testing.T) {
+	for _, tc := range []struct{ homes, from, replaced string }{
+		{"x", "", "x"}, {"xy", "y", "y"}, {"xy", "", ""}, {"a", "a", ""},
+	} {
+		s := &cluster.Service{}
+		s.ID, s.Spec.Name, s.Spec.Mode.Replicated = "s", "s", &swarm.ReplicatedService{Replicas: new(uint64(2))}
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: "volume", Source: "db"}}}
+		txn := &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.CreateOf(s)}}
+		for i, home := range strings.Split(tc.homes, "") {
+			waiting := volumeplace.Sample(s, i+1)
+			waiting.ID, waiting.Labels = home, map[string]string{cluster.LabelVolumeNode: home}
+			txn.Changes = append(txn.Changes, cluster.CreateOf(waiting))
+		}
+		replaced := ""
+		if txn := afterImport(apply(t, state(t, "a", "", nil), txn), "db", "b", tc.from, time.Now()); txn != nil {
+			for _, o := range txn.Changes[0].Object.(*cluster.Volume).Outdated {
+				replaced += o.Node
+			}
+		}
+		if replaced != tc.replaced {
+			t.Errorf("%+v: the import replaces the volume of %q", tc, replaced)
 		}
 	}
 }

@@ -154,7 +154,7 @@ func (c *dataCluster) writeAll() {
 }
 
 func (c *dataCluster) deploy() {
-	s := &cluster.Service{SpecVersion: swarm.Version{Index: 1}, WaitsForData: !c.oneIn(4)}
+	s := &cluster.Service{SpecVersion: swarm.Version{Index: 1}}
 	s.ID, s.Spec.Name, s.Spec.Labels = c.ids.Next(), serviceName, map[string]string{stacklabel.Key: stackName}
 	s.Spec.TaskTemplate = swarm.TaskSpec{
 		ContainerSpec: &swarm.ContainerSpec{Image: firstImage, Mounts: c.mounts},
@@ -162,7 +162,7 @@ func (c *dataCluster) deploy() {
 	}
 	replicas := pick[uint64](c, 1, 2)
 	scaledTo(replicas)(&s.Spec)
-	c.logf("  deploy %d replicas; waits for data: %t", replicas, s.WaitsForData)
+	c.logf("  deploy %d replicas", replicas)
 	c.commit(cluster.CreateOf(s))
 }
 

@@ -78,9 +78,12 @@ func TestReplicaWaitsForAMissingVolumeThatHasACopy(t *testing.T) {
 				w.expectRefusal("no longer has volume")(w.move(request{Node: home}))
 
 				if strings.Contains(name, "empty") {
-					w.expectText(w.editDB(func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }),
-						"db.1 starts with an empty volume data")
-					w.expectOn("db", home)
+					w.expectText(w.editDB(forced), "db.1 will not start")
+					w.giveUp("data", home)
+					time.Sleep(time.Minute)
+					w.expectOn("db", "") // it still waits for the other volume
+					w.giveUp("wal", home)
+					w.await("db to run", time.Minute, func() bool { return w.runsOn("db") != "" })
 					return
 				}
 				if plans, err := w.move(request{Node: other, FromCopy: true}); err != nil {

@@ -83,22 +83,22 @@ func TestRestoreGoesOnWithImportedData(t *testing.T) {
 	}
 }
 
-func TestDataThatWasGivenUpIsNotCurrent(t *testing.T) {
+func TestTheCopyOfDataThatWasGivenUpIsKept(t *testing.T) {
 	inWorld(t, []string{"data"}, func(w *world) {
 		w.succeed(w.move(request{Node: "b"}))
-		w.succeed(w.copy(request{Node: "a", Schedule: new("* * * * *")}))
+		w.succeed(w.copy(request{Node: "c", Schedule: new("* * * * *")}))
 		w.lose("b", true)
-		last := w.standbyData("a")
+		last := w.standbyData("c")
 		if got := w.Snapshot().VolumeNodes("data"); !slices.Equal(got, []string{"b"}) {
 			t.Errorf("while the replica waits, the data is on %v", got)
 		}
-		w.updateDB(func(s *cluster.Service) { s.Spec.TaskTemplate.ForceUpdate++; s.SpecVersion.Index++ })
-		w.expectOn("db", "c")
+		w.giveUp("data", "b")
+		w.expectOn("db", "a") // its outdated copy counts again
 		time.Sleep(2 * time.Minute)
-		if got := w.Snapshot().VolumeNodes("data"); !slices.Equal(got, []string{"c"}) {
+		if got := w.Snapshot().VolumeNodes("data"); !slices.Equal(got, []string{"a"}) {
 			t.Errorf("the data is on %v", got)
 		}
-		if w.expectRefusal("--force to overwrite")(w.copy(request{Node: "a"})); w.standbyData("a") != last {
+		if w.expectRefusal("--force to overwrite")(w.copy(request{Node: "c"})); w.standbyData("c") != last {
 			t.Error("the copy of the data that was given up was overwritten")
 		}
 	})

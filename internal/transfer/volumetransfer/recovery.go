@@ -10,7 +10,7 @@ import (
 
 // GiveUpMoves returns the changes that end the volume moves in a cluster state from disaster recovery, and a warning
 // for each. That state may predate the move's switch to the target, which would then have the only current data. So
-// unlike a move that fails, these leave the target's volume alone.
+// unlike a move that fails, these leave the target's volume alone. The source knows, see package volumehistory.
 func GiveUpMoves(snap *cluster.Snapshot, now time.Time) (changes []cluster.Change, warnings []string) {
 	for _, g := range groups(snap) {
 		if g.Kind != cluster.TransferMove {
@@ -20,9 +20,8 @@ func GiveUpMoves(snap *cluster.Snapshot, now time.Time) (changes []cluster.Chang
 			v.Leftovers = append(v.Leftovers, cluster.VolumeLeftover{Node: g.To, Transfer: g.ID})
 			end(v, "the cluster was recovered", now)
 		})...)
-		warnings = append(warnings, fmt.Sprintf("the move of the %[1]s from %[2]s to %[3]s is abandoned, "+
-			"and the replicas run on %[2]s; if it had finished before the managers were lost, "+
-			"the newer data is on %[3]s: see \"Volumes after a recovery\" in docs/recovery.md",
+		warnings = append(warnings, fmt.Sprintf("the move of the %s from %s to %s is canceled, "+
+			"unless it had finished before the managers were lost",
 			volumesText(g.names()), nodename.In(snap, g.From), nodename.In(snap, g.To)))
 	}
 	return changes, warnings

@@ -61,7 +61,9 @@ func withRedis(t *testing.T, waits, written bool, test func(w *world, volume str
 			w.must(cluster.UpdateOf(&c), cluster.CreateOf(&cluster.Release{ID: "r", Stack: "app"}))
 		})
 		w.create("redis", nil, func(s *cluster.Service) {
-			s.Spec.Labels, s.WaitsForData = map[string]string{stacklabel.Key: "app"}, waits
+			if s.Spec.Labels = map[string]string{stacklabel.Key: "app"}; !waits {
+				s.Spec.Labels[cluster.LabelAutoscale] = "max=4,cpu=1"
+			}
 			s.Spec.TaskTemplate.ContainerSpec.Image = imageWithVolume
 		})
 		w.expectOn("redis", "b")
@@ -112,6 +114,24 @@ func scaledTo(n uint64) func(*swarm.ServiceSpec) {
 
 func forced(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }
 
+// giveUp does what 'volume rm --force --node' does for a volume that cannot be reached.
+func (w *world) giveUp(volume, node string) {
+	w.t.Helper()
+	w.do(func() {
+		snap, req := w.state.Snapshot(), volumelist.RemoveRequest{Nodes: []string{node}, Force: true}
+		chosen, err := volumelist.Choose(snap, volumelist.Of(snap, time.Now(), volume), volume, req)
+		var changes []cluster.Change
+		if err == nil {
+			changes, err = volumelist.Forget(snap, chosen.Removed[0])
+		}
+		if err != nil {
+			w.t.Error(err)
+		}
+		w.mayLose = true
+		w.must(changes...)
+	})
+}
+
 // ageBy adds to the time for which volumes have been unused, and lets the leader act.
 func (w *world) ageBy(d time.Duration) {
 	w.do(func() {
@@ -124,17 +144,19 @@ func (w *world) ageBy(d time.Duration) {
 	time.Sleep(3 * expiryInterval)
 }
 
-func TestASingleReplicaWaitsUntilItIsForced(t *testing.T) {
-	withRedis(t, true, true, func(w *world, _ string) {
+func TestASingleReplicaWaitsUntilItsDataIsGivenUp(t *testing.T) {
+	withRedis(t, true, true, func(w *world, volume string) {
 		w.updateRedis(scaledTo(0))
 		w.expectOn("redis", "")
 		w.do(func() { w.kill("b") })
 		time.Sleep(time.Minute)
 		w.updateRedis(scaledTo(1))
 		time.Sleep(time.Minute)
+		w.updateRedis(forced)
+		time.Sleep(time.Minute)
 		w.expectOn("redis", "")
 		w.expectVolumes("current on b")
-		w.updateRedis(forced)
+		w.giveUp(volume, "b")
 		w.expectOn("redis", "c")
 		w.do(w.revive)
 		w.expectVolumes("current on c", "outdated on b")
@@ -145,19 +167,19 @@ func TestASingleReplicaWaitsUntilItIsForced(t *testing.T) {
 	})
 }
 
-func TestScalingAWaitingReplicaUpWarns(t *testing.T) {
+func TestScalingAWaitingReplicaUpIsRefused(t *testing.T) {
 	withRedis(t, true, true, func(w *world, volume string) {
-		warns := func() bool {
+		isRefused := func() bool {
 			old := w.Snapshot().Service("redis")
 			next := *old
 			scaledTo(2)(&next.Spec)
-			return strings.Contains(fmt.Sprint(volumeplace.Warnings(w.Snapshot(), old, &next)), "outdated volume "+volume)
+			return strings.Contains(volumeplace.Split(w.Snapshot(), old, &next, nil), volume)
 		}
-		whileUp := warns()
+		whileUp := isRefused()
 		w.do(func() { w.kill("b") })
 		time.Sleep(time.Minute)
-		if whileUp || !warns() {
-			w.t.Errorf("a warning while the node is up: %t, down: %t", whileUp, warns())
+		if whileUp || !isRefused() {
+			w.t.Errorf("refused while the node is up: %t, down: %t", whileUp, isRefused())
 		}
 	})
 }
@@ -340,7 +362,7 @@ func TestScalingUpIgnoresOldRecordsOfHigherSlots(t *testing.T) {
 	})
 }
 
-func TestAReplicaFindsItsVolumeOnAMachineThatJoinedAgain(t *testing.T) {
+func TestAReplicaFindsItsVolumeOnAnotherNodeWhenItsOwnIsGivenUp(t *testing.T) {
 	withRedis(t, true, true, func(w *world, volume string) {
 		w.do(func() { w.kill("b") })
 		time.Sleep(time.Minute)
@@ -350,18 +372,18 @@ func TestAReplicaFindsItsVolumeOnAMachineThatJoinedAgain(t *testing.T) {
 		})
 		time.Sleep(time.Minute)
 		w.expectOn("redis", "")
-		w.updateRedis(forced)
+		w.giveUp(volume, "b")
 		w.expectOn("redis", "a")
 		time.Sleep(time.Minute)
 		w.expectVolumes("current on a")
 	})
 }
 
-func TestAReplicaThatWasForcedKeepsItsVolumeIfTheNodeReturnsFirst(t *testing.T) {
-	withRedis(t, true, true, func(w *world, _ string) {
+func TestAReplicaKeepsAVolumeThatWasGivenUpIfTheNodeReturnsFirst(t *testing.T) {
+	withRedis(t, true, true, func(w *world, volume string) {
 		w.do(func() { w.kill("a"); w.kill("b"); w.kill("c") })
 		time.Sleep(time.Minute)
-		w.updateRedis(forced)
+		w.giveUp(volume, "b")
 		time.Sleep(time.Minute)
 		w.do(w.revive)
 		w.expectOn("redis", "b")

@@ -153,10 +153,8 @@ func (c *Carrier) look(ctx context.Context, calls *sync.WaitGroup) time.Duration
 
 // upkeep returns the first changes that are due outside of transfers.
 func upkeep(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) []cluster.Change {
-	for _, find := range []func(*cluster.Snapshot) []cluster.Change{recordReports, followRejoins, followGivenUp} {
-		if changes := find(snap); changes != nil {
-			return changes
-		}
+	if changes := recordReports(snap); changes != nil {
+		return changes
 	}
 	return renewal(snap, now, ids)
 }

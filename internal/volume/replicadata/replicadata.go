@@ -66,7 +66,7 @@ func HasReleases(snap *cluster.Snapshot, s *cluster.Service) bool {
 	return false
 }
 
-// WaitsByDefault returns [cluster.Service.WaitsForData] for a service that is being created.
+// WaitsByDefault returns [cluster.Service.WaitsForData] for a service that is being created. A leader of 0.10 needs it.
 func WaitsByDefault(snap *cluster.Snapshot, s *cluster.Service) bool {
 	return HasReleases(snap, s) && snap.CheckFeature(cluster.FeatureAllData) == nil
 }
@@ -79,9 +79,7 @@ func IsSingle(s *cluster.Service) bool {
 // Waits reports whether the replica of a service waits for its replica volumes, instead of failing over. s may have a
 // spec that is not stored yet.
 func Waits(snap *cluster.Snapshot, s *cluster.Service) bool {
-	stored := snap.Service(s.ID)
-	isDecided := s.Spec.Labels[cluster.LabelStayWithVolumes] != "" || stored != nil && stored.WaitsForData
-	return isDecided && IsSingle(s) && settings.StayWithVolumes.Bool(s.Spec.Labels)
+	return IsSingle(s) && Kept(snap, s)
 }
 
 // Volume is a replica volume of a task.

@@ -137,6 +137,9 @@ func Of(snap *cluster.Snapshot, now time.Time, names ...string) *List {
 	for v := range snap.Volumes() {
 		onNodes[v.Name] = slices.Clip(onNodes[v.Name])
 	}
+	for _, p := range volumeplace.Lost(snap) {
+		onNodes[p.Volume] = append(onNodes[p.Volume], p.Node)
+	}
 	if len(onNodes) == 0 {
 		return l
 	}

@@ -178,16 +178,12 @@ func isReplicaVolume(e Entry) bool {
 // checkUnused refuses an entry that is in use, or whose node cannot say so. A service that does not run can do without
 // the entry if another node has the name, as after an import.
 func checkUnused(snap *cluster.Snapshot, e Entry, stays []Entry) error {
-	switch place := (volumeplace.Place{Volume: e.Name, Node: e.NodeID}); {
-	case len(e.Services) > 0 && volumeplace.Heir(snap, place) != nil:
-		return refuse("%s is used by service %s; %s", e, e.Services[0].Name,
-			volumeplace.HowToGoOn(snap, snap.Service(e.Services[0].ID), place))
-	case len(e.Services) > 0 && e.Unreachable() && slices.ContainsFunc(stays, isCurrentAndReachable):
-		return refuse("%s is used by service %s; to abandon it and continue with the data on %s, "+
-			"run 'miniswarm volume move %s %[3]s --from-copy'",
-			e, e.Services[0].Name, stays[slices.IndexFunc(stays, isCurrentAndReachable)].Node, e.Name)
+	switch {
+	case e.Unreachable():
+		return nil
+	case e.Gone && e.Doubt == Missing && len(e.Containers) == 0: // its services wait for it
 	case isReplicaVolume(e) && len(e.Containers) == 0 && e.Doubt == "": // its service may start afresh, unless it runs
-	case len(e.Services) > 0 && (e.Doubt != "" && !e.Gone || !slices.ContainsFunc(stays, isCurrentAndReachable)):
+	case len(e.Services) > 0 && (e.Doubt != "" || !slices.ContainsFunc(stays, isCurrentAndReachable)):
 		return refuse("%s is used by service %s; remove that service or its mount first", e, e.Services[0].Name)
 	case len(e.Containers) > 0:
 		return refuse("%s is used by container %s, which belongs to no service; run 'docker rm %[2]s' on %s first",
@@ -199,7 +195,7 @@ func checkUnused(snap *cluster.Snapshot, e Entry, stays []Entry) error {
 		return apierror.New(http.StatusServiceUnavailable,
 			"node %s or its Docker Engine is not responding; try again, and if this repeats, run 'miniswarm doctor'",
 			e.Node)
-	case e.State == Standby || e.Unreachable():
+	case e.State == Standby:
 		return nil
 	}
 	for t := range snap.TasksOfNode(e.NodeID) {
@@ -225,6 +221,9 @@ func checkWithoutForce(e Entry, stays []Entry) error {
 	lost := slices.IndexFunc(stays, func(o Entry) bool { return o.State == Current && !isCurrentAndReachable(o) })
 	away := func(o Entry) bool { return o.State == Current && o.Unreachable() }
 	switch old := leftBehind(e, stays); {
+	case len(e.Services) > 0 && (e.Unreachable() || e.Gone):
+		return refuse("service %s waits for %s; to continue with a copy of it, run 'miniswarm volume move --from-copy %s "+
+			"NODE'; to give up the data, add --force", e.Services[0].Name, e, e.Name)
 	case e.Doubt == NodeDown:
 		return refuse("node %s is down, so %s cannot be deleted; start the node, "+
 			"or add --force to make the cluster forget it, which leaves the data on that disk", e.Node, e)
@@ -244,8 +243,7 @@ func checkWithoutForce(e Entry, stays []Entry) error {
 	case isCurrentAndReachable(e) && slices.ContainsFunc(stays, away) &&
 		!slices.ContainsFunc(stays, isCurrentAndReachable):
 		return refuse("%s may be all that is left, because the other volume of that name is on %s; "+
-			"if that machine has joined again, the two are one; add --force to remove it anyway",
-			e, stays[slices.IndexFunc(stays, away)].NodeText())
+			"add --force to remove it anyway", e, stays[slices.IndexFunc(stays, away)].NodeText())
 	case e.State != Current && lost >= 0 && !slices.ContainsFunc(stays, isCurrentAndReachable):
 		return refuse("%s may be all that is left, because the current data is on %s; add --force to remove it anyway",
 			e, stays[lost].NodeText())
@@ -321,6 +319,9 @@ func consequences(e Entry, stays []Entry) (notes []string) {
 func Forget(snap *cluster.Snapshot, e Entry) (changes []cluster.Change, err error) {
 	if err := checkNoTransfer(snap, e.Name); err != nil {
 		return nil, err
+	}
+	if e.State == Current {
+		changes = volumeplace.GiveUp(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID})
 	}
 	if n := snap.Node(e.NodeID); n != nil && e.State != Standby {
 		if _, has := n.Volume(e.Name); has {

@@ -237,7 +237,7 @@ func TestRemove(t *testing.T) {
 		},
 		"what a replica waits for, after an import": {
 			objects: objects{down("a", "db"), up("b", "db"), service("pg", "db"), running("pg", "db", "A")},
-			req:     on("a"), refusal: "volume move db b --from-copy",
+			req:     on("a"), refusal: "volume move --from-copy db NODE",
 		},
 		"back to the old data":   {objects: objects{up("a", "db"), moved()}, req: force, current: "A"},
 		"the name is free again": {objects: objects{up("a"), up("b", "db"), moved()}},

@@ -68,5 +68,7 @@ func nodeName(snap *cluster.Snapshot, id string) string {
 	if n := snap.Node(id); n != nil {
 		return nodename.Of(n)
 	}
-	return id[:min(len(id), 12)]
+	return shortID(id)
 }
+
+func shortID(id string) string { return id[:min(len(id), 12)] }

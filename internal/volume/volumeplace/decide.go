@@ -97,31 +97,15 @@ func (ix *Index) byVolumes(snap *cluster.Snapshot, s *cluster.Service, t *cluste
 	if v.Node != "" {
 		return v
 	}
-	var barred []string
 	for _, vol := range slices.Concat(d.volumes, d.others) {
 		if vol.kind == ofReplica {
 			continue // without its data, the replica gets a volume of another name
 		}
 		for _, id := range BarredNodes(snap.Volume(vol.name)) {
 			v.Avoid = append(v.Avoid, "node.id!="+id)
-			barred = append(barred, id)
 		}
 	}
-	if d.confinedToBarredNodes(barred) {
-		return Destination{Wait: d.excluded(d.left[0])}
-	}
 	return v
-}
-
-// confinedToBarredNodes reports whether the constraints send the task away from its data, and allow no node except
-// barred ones. After a move, a constraint may still name the former node. The task cannot start there, not even
-// without its data.
-func (d *decision) confinedToBarredNodes(barred []string) bool {
-	if len(barred) == 0 || len(d.left) == 0 {
-		return false
-	}
-	suits := func(n *cluster.Node) bool { return meets(n, d.constraints) && !slices.Contains(barred, n.ID) }
-	return d.excludedByName(d.left[0].Node) && !d.anyNode(suits)
 }
 
 // parsed returns the constraints of a spec. As for the scheduler, a list that does not parse is empty.
@@ -183,11 +167,17 @@ func (d *decision) withMoves() (v Destination) {
 func (d *decision) withData() Destination {
 	var common []string // the nodes that have all volumes that exist
 	var all []Place
-	own := false // the task has a name to itself
+	own := false      // the task has a name to itself
+	onlyReads := true // all that it finds are data sets
 	for _, vol := range d.volumes {
 		sole := vol.ofSlot || !severalReplicas(d.service)
 		own = own || sole
-		nodes, moving := d.nodesFor(vol.name, sole)
+		nodes := d.copiesOf(vol)
+		moving := slices.ContainsFunc(nodes, d.snap.Volume(vol.name).Held)
+		if len(nodes) == 0 {
+			nodes, moving = d.nodesFor(vol.name, sole)
+			onlyReads = onlyReads && (len(nodes) == 0 || d.isOnlyRead(vol))
+		}
 		if moving {
 			return whileMoving(vol.name)
 		}
@@ -206,6 +196,8 @@ func (d *decision) withData() Destination {
 			return d.on(all[i]) // nothing can be moved from there
 		}
 		return Destination{Wait: d.apart(all)}
+	case len(common) > 1 && onlyReads:
+		return d.anyOf(all[0].Volume, common)
 	case len(all) > 0:
 		return d.oneOf(common, all)
 	}
@@ -219,10 +211,9 @@ func (d *decision) withData() Destination {
 		if len(d.volumes) > 0 {
 			p.Volume = d.volumes[0].name
 		}
-		if !d.excludedByName(d.home) {
+		if !d.isExcludedAndEmpty(d.home) {
 			return d.on(p)
 		}
-		d.left = append(d.left, p)
 	}
 	if !own {
 		return Destination{Alike: d.home == ""}
@@ -242,8 +233,7 @@ func (d *decision) nodesFor(name string, sole bool) (nodes []string, moving bool
 			return nil, true
 		case home == d.home && d.hasNothingAtHome(n, name, v):
 			// The volume is new in the spec, or was removed there.
-		case home == d.home && d.excludedByName(home): // nobody was told that a move would end in an empty volume
-			d.left = append(d.left, Place{name, home})
+		case gaveUpVolume(d.task, name), d.isExcludedAndEmpty(home):
 		default:
 			return []string{home}, false
 		}
@@ -257,12 +247,12 @@ func (d *decision) nodesFor(name string, sole bool) (nodes []string, moving bool
 	}
 	var kept []string
 	for _, id := range nodes {
-		if d.mayFollow(name, id) {
+		if !d.keptApart(name, id) && !d.isExcludedAndEmpty(id) {
 			kept = append(kept, id)
 		}
 	}
-	if len(kept) == 0 && !slices.ContainsFunc(d.left, func(p Place) bool { return p.Volume == name }) {
-		for _, id := range nodes {
+	for _, id := range nodes {
+		if len(kept) == 0 && !d.empty(id) {
 			d.left = append(d.left, Place{name, id})
 		}
 	}
@@ -282,13 +272,18 @@ func (d *decision) hasNothingAtHome(n *cluster.Node, name string, v *cluster.Vol
 	return !isRecoverable
 }
 
-// mayFollow reports whether the task may treat the volume on a node as its data, instead of leaving it behind.
-func (d *decision) mayFollow(name, node string) bool {
-	// A job runs again long after any warning, and its work is on the data of the service.
-	if d.job && len(d.users(name, node)) > 0 {
-		return true
+// isExcludedAndEmpty reports whether the constraints keep the task from a node on which it is known to have no data.
+func (d *decision) isExcludedAndEmpty(id string) bool {
+	n := d.snap.Node(id)
+	if n == nil || meets(n, d.constraints) || !hasReliableSizes(n) {
+		return false
 	}
-	return !d.excludedByName(node) && !d.keptApart(name, node)
+	return !slices.ContainsFunc(Names(d.task, n), func(name string) bool {
+		if v, has := n.Volume(name); has {
+			return v.Size != 0 || d.InUse([]string{name}, id)
+		}
+		return !d.hasNothingAtHome(n, name, d.snap.Volume(name)) || d.snap.Volume(name).Follow(d.home) != d.home
+	})
 }
 
 // inUse returns those of the nodes on which a service with one replica uses the volume and the task may run, or all if
@@ -315,7 +310,8 @@ func (d *decision) inUse(name string, nodes []string) []string {
 func (d *decision) existing(name string) []string {
 	nodes := d.withoutMissing(name, d.holders(d.snap, name))
 	removed := func(id string) bool { return d.snap.Node(id) == nil }
-	if len(nodes) == 0 && d.job {
+	isGivenUp := gaveUp(d.task) || gaveUpVolume(d.task, name)
+	if len(nodes) == 0 && d.job && !isGivenUp {
 		if home := d.snap.Volume(name).Follow(d.home); home != "" && removed(home) {
 			nodes = []string{home}
 		}
@@ -326,9 +322,9 @@ func (d *decision) existing(name string) []string {
 		case !removed(id):
 			return false
 		case len(d.users(name, id)) > 0:
-			return gaveUp(d.task) && !d.job // a job has nothing to do before that service runs again
+			return isGivenUp && !d.job // a job has nothing to do before that service runs again
 		}
-		return others || gaveUp(d.task)
+		return others || isGivenUp
 	})
 }
 
@@ -343,22 +339,15 @@ func (d *decision) users(name, node string) (users []*cluster.Service) {
 	return users
 }
 
-// excludedByName reports whether a constraint on the id or the hostname of nodes keeps the task from the node.
-func (d *decision) excludedByName(id string) bool {
-	n := d.snap.Node(id)
-	return n != nil && slices.ContainsFunc(d.constraints, func(c scheduler.Constraint) bool {
-		return namesNode(c) && !c.Matches(n)
+// excludesByName reports whether a constraint on the id or the hostname of nodes excludes a node.
+func excludesByName(constraints []scheduler.Constraint, n *cluster.Node) bool {
+	return slices.ContainsFunc(constraints, func(c scheduler.Constraint) bool {
+		return (strings.EqualFold(c.Key, "node.id") || strings.EqualFold(c.Key, "node.hostname")) && !c.Matches(n)
 	})
 }
 
-// namesNode reports whether a constraint is on the id or the hostname of nodes. Only such a constraint sends a task
-// away from its data: labels change without an update of the service, and so without a warning in its response.
-func namesNode(c scheduler.Constraint) bool {
-	return strings.EqualFold(c.Key, "node.id") || strings.EqualFold(c.Key, "node.hostname")
-}
-
-// keptApart reports whether the volume on the node belongs to a service with which the task can share no node, as a
-// primary database and its standby have the same name for different data.
+// keptApart reports whether the volume on the node belongs to a service with which the task is not meant to share a
+// node, as a primary database and its standby have the same name for different data.
 func (d *decision) keptApart(name, id string) bool {
 	n := d.snap.Node(id)
 	if n == nil || d.job || meets(n, d.constraints) {
@@ -366,11 +355,8 @@ func (d *decision) keptApart(name, id string) bool {
 	}
 	return slices.ContainsFunc(d.users(name, id), func(s *cluster.Service) bool {
 		theirs := parsed(&s.Spec.TaskTemplate)
-		if len(theirs) == 0 || !meets(n, theirs) {
-			return false
-		}
 		suitsBoth := func(n *cluster.Node) bool { return meets(n, theirs) && meets(n, d.constraints) }
-		return !d.anyNode(suitsBoth)
+		return meets(n, theirs) && (excludesByName(d.constraints, n) || len(theirs) > 0 && !d.anyNode(suitsBoth))
 	})
 }
 
@@ -401,6 +387,9 @@ func (d *decision) oneOf(nodes []string, all []Place) Destination {
 	if len(nodes) > 1 {
 		narrow(func(id string) bool { n := d.snap.Node(id); return n == nil || meets(n, d.constraints) })
 		narrow(func(id string) bool { return id == d.snap.Volume(name).Follow(d.home) })
+	}
+	if n := d.snap.Node(nodes[0]); n != nil && !meets(n, d.constraints) { // it waits, and should name the data in use
+		narrow(func(id string) bool { return len(d.users(name, id)) > 0 })
 	}
 	// A service on several nodes has made a volume on each. Those that have stayed empty are no rivals.
 	if len(nodes) > 1 && !slices.ContainsFunc(nodes, func(id string) bool { return !usedBySeveral(id) }) {

@@ -15,8 +15,9 @@
 //     the group's data.
 //   - Anonymous volumes and writable files pin only a single replica that has written to them, see [Pinned]. Volumes
 //     that pin nothing still take their tasks along when they are moved.
-//   - A task leaves its data behind only for a change of its own service, because only the response to such a request
-//     can warn. So a constraint that names nodes sends it away, and one on labels, which change silently, does not.
+//   - No change of a service or a node sends a replica away from its data. Only a command that names the data does, see
+//     [GiveUp]. Nor does a service with data grow from one replica to several nodes, see [Split].
+//   - A volume that no service writes is a data set. Its readers run on any node that has it.
 //   - A task waits if its volume has gone from its node and a copy can bring it back, see [RecoveryHint].
 //   - A task that no data pins avoids the nodes that lack a path or an external volume which it mounts, see
 //     [Destination.WithSources].

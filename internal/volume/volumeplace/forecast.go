@@ -51,22 +51,17 @@ func (ix *Index) DataOf(snap *cluster.Snapshot, s *cluster.Service) (places []Pl
 	return slices.Compact(places)
 }
 
-// StartsEmpty says which data the new constraints of a service would leave behind for an empty volume, and what to do.
-// It returns "" if there is none.
-func (ix *Index) StartsEmpty(snap *cluster.Snapshot, old, s *cluster.Service) string {
+// AwayFromData says from which data the new constraints of a service would keep a replica, and what to do. It returns ""
+// if there is none. Constraints on labels do not count, because the labels may follow.
+func (ix *Index) AwayFromData(snap *cluster.Snapshot, old, s *cluster.Service) string {
 	if !Pinned(snap, old) || slices.Equal(constraintsOf(&old.Spec.TaskTemplate), constraintsOf(&s.Spec.TaskTemplate)) {
 		return ""
 	}
+	written, _ := scheduler.ParseConstraints(nodenetwork.WithoutPin(&s.Spec.TaskTemplate))
 	for _, v := range ix.forecast(snap, s) {
-		for _, left := range v.Left {
-			isOwn := slices.Contains(Names(Next(snap, old, SingleSlot(snap, old)), nil), left.Volume) ||
-				slices.ContainsFunc(old.Spec.TaskTemplate.ContainerSpec.Mounts, HasNameTemplate)
-			if !isOwn || ix.hasCopy(snap, Place{left.Volume, v.Node}) {
-				continue
-			}
-			return fmt.Sprintf("the new constraints would start %[1]s with an empty volume, because its data is in "+
-				"volume %[2]s; to move the data first, %[3]s; to start without it, run 'miniswarm service rm %[1]s' first",
-				s.Spec.Name, placesText(snap, []Place{left}), howToMove(old, left.Volume))
+		if n := snap.Node(v.Node); n != nil && excludesByName(written, n) {
+			return fmt.Sprintf("the new constraints keep %s from its data in volume %s; to move the data first, %s",
+				s.Spec.Name, placesText(snap, []Place{{v.Volume, v.Node}}), howToMove(old, v.Volume))
 		}
 	}
 	return ""
@@ -89,7 +84,7 @@ func (ix *Index) AwayFromBridge(snap *cluster.Snapshot, s, owner *cluster.Servic
 	for _, p := range places {
 		if n := snap.Node(p.Node); n != nil && n.ID != pin && meets(n, written) {
 			return fmt.Sprintf("needs the %s of %s, but the data is in volume %s; run 'miniswarm volume move %s %[2]s' "+
-				"first, or choose the data on %[2]s with the constraint node.hostname==%[2]s",
+				"first, or with --from-copy --force to continue with the data on %[2]s",
 				nodenetwork.Of(task), nodeName(snap, pin), placesText(snap, []Place{p}), p.Volume)
 		}
 	}

@@ -84,10 +84,11 @@ func (ix *Index) withGroup(snap *cluster.Snapshot, g Group, t *cluster.Task, v D
 }
 
 // Joining returns the destination with the node of the task's group, unless the task cannot ever run there: its
-// constraints separate it from the group, or its volume is outdated there.
+// constraints separate it from the group, or its volume is outdated or missing there.
 func (v Destination) Joining(snap *cluster.Snapshot, t *cluster.Task, g Group, node string) Destination {
 	n := snap.Node(node)
-	if barred, _ := Barred(snap, t, node); n != nil && barred == "" && meets(n, parsed(&t.Spec)) {
+	isAvoided := slices.Contains(v.Avoid, "node.id!="+node)
+	if barred, _ := Barred(snap, t, node); n != nil && barred == "" && !isAvoided && meets(n, parsed(&t.Spec)) {
 		v.Node, v.Group = node, g.Name
 	}
 	return v

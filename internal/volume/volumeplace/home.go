@@ -10,7 +10,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
-	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
@@ -43,12 +42,6 @@ func neverRan(t *cluster.Task) bool {
 func lacksData(t *cluster.Task) bool {
 	cause := statuscode.CauseOf(t)
 	return cause == cluster.CauseVolumeLost || cause == cluster.CauseVolumeMissing
-}
-
-// gaveUp reports whether the user has given up the data that the task's slot had on a removed node.
-func gaveUp(t *cluster.Task) bool {
-	node, ok := t.Labels[cluster.LabelVolumeNode]
-	return ok && node == ""
 }
 
 // Record returns the one of a slot's tasks that knows where the slot's data is, nil if none does.
@@ -113,35 +106,18 @@ func Labels(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, slot []
 	if holder := replicadata.Holder(snap, s, slot); holder != nil && home != "" && !Stays(s) {
 		home = replicadata.Home(holder)
 	}
-	// Only a change that comes after the loss was shown gives up the data.
-	waited := waitsForLostData(snap, record, home)
-	forced := t.Spec.ForceUpdate > record.Spec.ForceUpdate
-	changed := forced || !slices.Equal(nodenetwork.WithoutPin(&t.Spec), nodenetwork.WithoutPin(&record.Spec))
-	// Between its runs, a job has no task that waits. A forced run begins at once, so it comes after the loss.
-	if forced && s.Spec.Mode.ReplicatedJob != nil && cluster.Terminal(record.Status.State) {
-		waited = waited || slices.ContainsFunc(Names(t, nil), func(name string) bool {
-			return snap.Node(snap.Volume(name).Follow(home)) == nil
-		})
+	if labels := givenUpLabels(snap, s, record); labels != nil {
+		return labels
 	}
 	switch {
 	case !Stays(s) && !replicadata.Holds(t):
 		if home == "" || !slices.ContainsFunc(Names(t, nil), func(name string) bool { return snap.Volume(name) != nil }) {
 			return nil // only a volume that users move takes such a replica along
 		}
-	case waited && changed, forced && waitsOnlyForReplicaVolumes(snap, s, record):
-		home = ""
 	case home == "" && !gaveUp(record):
 		return nil
 	}
 	return map[string]string{cluster.LabelVolumeNode: home}
-}
-
-// waitsForLostData reports whether the task is unassigned, and its data or its home node is gone.
-func waitsForLostData(snap *cluster.Snapshot, t *cluster.Task, home string) bool {
-	if t.NodeID != "" {
-		return false
-	}
-	return lacksData(t) || snap.Node(home) == nil
 }
 
 func constraintsOf(spec *swarm.TaskSpec) []string {

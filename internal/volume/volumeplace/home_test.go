@@ -26,16 +26,6 @@ func TestCauseSaysWhereTheDataIsWhateverTheWords(t *testing.T) {
 			t.Errorf("a task that was rejected with the cause %q has the home %q, want %q", cause, got, want)
 		}
 	}
-	for cause, want := range map[cluster.Cause]bool{
-		cluster.CauseVolumeLost: true, cluster.CauseVolumeMissing: true, cluster.CauseVolumeMoving: false,
-	} {
-		forced := task("", swarm.TaskStateNew, "")
-		forced.Spec.ForceUpdate++
-		slot := []*cluster.Task{task("", swarm.TaskStatePending, cause)}
-		if forced.Labels = Labels(cluster.NewState().Snapshot(), s, forced, slot); gaveUp(forced) != want {
-			t.Errorf("a forced update after %q gives up the data: %t", cause, !want)
-		}
-	}
 }
 
 func TestRecordAfterAClockThatWasAhead(t *testing.T) {

@@ -19,6 +19,8 @@ type Index struct {
 	uses map[string]map[string]*use
 	// services has the ids of the services that mount a name in their first slot.
 	services map[string]map[string]bool
+	// writers has the ids of the services that may write to a name.
+	writers map[string]map[string]bool
 	// groups has the ids of the members of each placement group.
 	groups map[GroupID]map[string]bool
 	// tasks has what was counted for each task, by id.
@@ -49,7 +51,8 @@ type taskState struct{ live, withdrawn, ended, claims bool }
 func NewIndex() *Index {
 	return &Index{
 		uses: make(map[string]map[string]*use), services: make(map[string]map[string]bool),
-		groups: make(map[GroupID]map[string]bool), tasks: make(map[string]evidence),
+		writers: make(map[string]map[string]bool), groups: make(map[GroupID]map[string]bool),
+		tasks: make(map[string]evidence),
 	}
 }
 
@@ -69,7 +72,9 @@ func IndexOf(snap *cluster.Snapshot) *Index {
 }
 
 // Len returns the number of entries, for tests that look for leaks.
-func (ix *Index) Len() int { return len(ix.uses) + len(ix.services) + len(ix.groups) + len(ix.tasks) }
+func (ix *Index) Len() int {
+	return len(ix.uses) + len(ix.services) + len(ix.writers) + len(ix.groups) + len(ix.tasks)
+}
 
 // edit changes the entry of a volume on a node, and drops the entry if nothing is left of it.
 func (ix *Index) edit(name, node string, change func(*use)) {
@@ -112,6 +117,9 @@ func (ix *Index) listService(s *cluster.Service, isListed bool) {
 	}
 	if g, isMember := GroupOf(&s.Spec); isMember {
 		setListed(ix.groups, g.GroupID, s.ID, isListed)
+	}
+	for _, name := range writtenBy(s) {
+		setListed(ix.writers, name, s.ID, isListed)
 	}
 	if Stays(s) {
 		for _, name := range Names(Sample(s, 1), nil) {
@@ -156,6 +164,9 @@ func evidenceOf(t *cluster.Task) evidence {
 	e := evidence{names: Names(t, nil), node: Home(t), service: t.ServiceID}
 	if e.node == "" {
 		return evidence{}
+	}
+	if !t.Live() || !t.Wanted() {
+		e.names = slices.DeleteFunc(e.names, func(name string) bool { return gaveUpVolume(t, name) })
 	}
 	if e.node == t.NodeID {
 		e.live = usesVolumes(t)

@@ -32,25 +32,16 @@ func RecoveryHint(snap *cluster.Snapshot, p Place) string {
 	return ""
 }
 
-// givesUp reports whether the task may start without the data that a volume had on a node. A job does not decide that
-// for a service.
-func (d *decision) givesUp(p Place) bool {
-	if !gaveUp(d.task) {
-		return false
-	}
-	return !d.job || len(d.users(p.Volume, p.Node)) == 0
-}
-
 // missing says why the task must not start on the node: a volume has gone from there, and a copy can bring it back.
 func (d *decision) missing(node string) string {
 	for _, vol := range d.volumes {
 		p := Place{vol.name, node}
-		if !d.snap.VolumeMissing(p.Volume, node) || d.givesUp(p) {
+		if !d.snap.VolumeMissing(p.Volume, node) {
 			continue
 		}
 		if back := RecoveryHint(d.snap, p); back != "" {
-			return statuscode.VolumeMissing.Text(p.Volume, nodeName(d.snap, node), fmt.Sprintf(
-				"%s; to start without the data, run 'miniswarm service update --force %s'", back, d.service.Spec.Name))
+			return statuscode.VolumeMissing.Text(p.Volume, nodeName(d.snap, node),
+				back+"; to give up the data, run "+GiveUpCommand(d.snap, p))
 		}
 	}
 	return ""
@@ -62,17 +53,12 @@ func (d *decision) withoutMissing(name string, nodes []string) []string {
 	several := len(nodes) > 1
 	return slices.DeleteFunc(nodes, func(id string) bool {
 		p, n := Place{name, id}, d.snap.Node(id)
-		if !d.snap.VolumeMissing(name, id) || d.waitsForRestore(p) {
+		if !d.snap.VolumeMissing(name, id) || RecoveryHint(d.snap, p) != "" {
 			return false
 		}
 		mayRestartThere := !several && takesTasks(n) && meets(n, d.constraints)
 		return !mayRestartThere
 	})
-}
-
-// waitsForRestore reports whether the task still needs a missing volume, and a copy can bring that back.
-func (d *decision) waitsForRestore(p Place) bool {
-	return !d.givesUp(p) && RecoveryHint(d.snap, p) != ""
 }
 
 // vanished returns the warning for a task that starts although one of its volumes is gone, "" if none is.

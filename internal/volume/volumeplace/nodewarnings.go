@@ -12,8 +12,7 @@ import (
 )
 
 // This file builds the warnings about replicas that lose access to their local volumes when a node is drained,
-// relabeled or removed. A [Place] is a volume on a node. Its heir is a new node that seems to be the same machine after
-// it has joined again, and still has the volume (rejoined.go).
+// relabeled or removed. A [Place] is a volume on a node.
 
 // dependent is a volume of a node, with the replicas and jobs of one service that can run only there.
 type dependent struct {
@@ -87,15 +86,15 @@ func DirectoryOf(s *cluster.Service, volume string) string {
 }
 
 // howToStart says how a replica comes to run whose volume is on a node that takes no tasks.
-func howToStart(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
-	if !isOnlyOffline(snap.Node(p.Node)) || Heir(snap, p) != nil {
-		return howToKeep(snap, s, p)
+func howToStart(snap *cluster.Snapshot, p Place) string {
+	if !isOnlyOffline(snap.Node(p.Node)) {
+		return howToKeep(snap, p)
 	}
 	const start = "start that machine, and the replica starts automatically"
 	if failoverCommand(snap, p) == "" {
 		return start
 	}
-	return start + "; " + howToKeep(snap, s, p)
+	return start + "; " + howToKeep(snap, p)
 }
 
 // isOnlyOffline reports whether a node is not ready, and would take tasks if it were. n may be nil.
@@ -104,10 +103,7 @@ func isOnlyOffline(n *cluster.Node) bool {
 }
 
 // howToKeep says how the data of a service's volume gets to another node.
-func howToKeep(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
-	if how := HowToGoOn(snap, s, p); how != "" {
-		return how
-	}
+func howToKeep(snap *cluster.Snapshot, p Place) string {
 	move := "'miniswarm volume move " + p.Volume + " NODE'"
 	switch n, restore := snap.Node(p.Node), failoverCommand(snap, p); {
 	case n != nil && n.Status.State == swarm.NodeStateReady:
@@ -136,14 +132,14 @@ func NodeWarnings(snap *cluster.Snapshot, n *cluster.Node, spec *swarm.NodeSpec)
 			sized(snap, d.Place))
 		switch constraints := parsed(&d.service.Spec.TaskTemplate); {
 		case spec.Availability == swarm.NodeAvailabilityDrain:
-			text := head + "is drained; " + howToKeep(snap, d.service, d.Place)
+			text := head + "is drained; " + howToKeep(snap, d.Place)
 			if n.Status.State == swarm.NodeStateReady {
 				text += ", or drain with --move-volumes"
 			}
 			warnings = append(warnings, text)
 		case meets(n, constraints) && !meets(&next, constraints):
 			warnings = append(warnings,
-				head+"no longer meets the service's constraints; "+howToKeep(snap, d.service, d.Place))
+				head+"no longer meets the service's constraints; "+howToKeep(snap, d.Place))
 		}
 	}
 	slices.Sort(warnings)
@@ -153,29 +149,21 @@ func NodeWarnings(snap *cluster.Snapshot, n *cluster.Node, spec *swarm.NodeSpec)
 func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string) {
 	needed, ix := dependents(snap, n), IndexOf(snap)
 	for _, d := range needed {
-		if heir := Heir(snap, d.Place); heir != nil {
-			warnings = append(warnings, fmt.Sprintf("%s waits for its volume %s; %srun "+
-				"'miniswarm service update --force %s' after the removal", list(d.replicas),
-				placesText(snap, []Place{d.Place}), seemsBack(snap, d.service, d.Place, heir), d.service.Spec.Name))
-			continue
-		}
 		keep := "the data stays on that machine's disk, and 'miniswarm volume move " + d.Volume +
 			" NODE' can move it only while the machine runs in the cluster"
 		if restore := failoverCommand(snap, d.Place); restore != "" {
 			keep = "to recover from the standby copy, run " + restore
 		} else {
-			keep += "; to recover from a backup, first run " + FromBackup(d.Volume)
+			keep += "; to recover from a backup, run " + FromBackup(d.Volume)
 		}
 		warnings = append(warnings, fmt.Sprintf("%s waits for the data of its volume %s; %s; "+
-			"%s, run 'miniswarm service update --force %s' after the removal; "+
-			"if you remove the service and deploy it again, it may not wait",
-			list(d.replicas), placesText(snap, []Place{d.Place}), keep,
-			ix.afterForce(snap, d.service, d.Place), d.service.Spec.Name))
+			"%s after the removal; if you remove the service and deploy it again, it may not wait",
+			list(d.replicas), placesText(snap, []Place{d.Place}), keep, ix.howToGiveUp(snap, d.service, d.Place)))
 	}
 	warnings = fewOf(warnings)
 	var forgotten []string
 	for _, v := range n.Volumes() {
-		if !snap.Volume(v.Name).OutdatedOn(n.ID) && Heir(snap, Place{v.Name, n.ID}) == nil &&
+		if !snap.Volume(v.Name).OutdatedOn(n.ID) &&
 			!slices.ContainsFunc(needed, func(d dependent) bool { return d.Volume == v.Name }) {
 			forgotten = append(forgotten, v.Name)
 		}
@@ -196,15 +184,9 @@ func LossAdvice(snap *cluster.Snapshot, n *cluster.Node) (advice string) {
 	var sentences []string
 	ix := IndexOf(snap)
 	for _, d := range needed {
-		if how := HowToGoOn(snap, d.service, d.Place); how != "" {
-			sentences = append(sentences, fmt.Sprintf("%s waits for its volume %s; %s",
-				list(d.replicas), placesText(snap, []Place{d.Place}), how))
-			continue
-		}
-		sentences = append(sentences, fmt.Sprintf("%s waits for its volume %s, also after the node's removal: %s; "+
-			"%s, run 'miniswarm service update --force %s' after the removal",
-			list(d.replicas), placesText(snap, []Place{d.Place}), howToKeep(snap, d.service, d.Place),
-			ix.afterForce(snap, d.service, d.Place), d.service.Spec.Name))
+		sentences = append(sentences, fmt.Sprintf("%s waits for its volume %s, also after the node's removal: %s; %s",
+			list(d.replicas), placesText(snap, []Place{d.Place}), howToKeep(snap, d.Place),
+			ix.howToGiveUp(snap, d.service, d.Place)))
 	}
 	for _, s := range fewOf(sentences) {
 		advice += " Note: " + s + "."

@@ -61,10 +61,6 @@ func (d *decision) ambiguous(name string, nodes []string) string {
 	const choose = "choose one with the constraint node.hostname==NODE"
 	advice := choose + ", or delete the others and their data with 'miniswarm volume rm --node NODE " + name + "'"
 	for _, id := range nodes {
-		if how := HowToGoOn(d.snap, nil, Place{name, id}); how != "" {
-			advice = nodeName(d.snap, id) + " is not responding, but " + how
-			break
-		}
 		if n := d.snap.Node(id); n == nil || n.Status.State == swarm.NodeStateDown {
 			advice = choose + "; remove none while " + nodeName(d.snap, id) + " is unreachable"
 		}
@@ -77,29 +73,13 @@ func (d *decision) ambiguous(name string, nodes []string) string {
 	if strings.Contains(where, ", ") { // a machine that has joined again is two nodes, and is named once
 		where = "each of " + where
 	}
-	return statuscode.VolumeUndecided.Text(fmt.Sprintf("there is a volume %s on %s; %s", name, where, advice) +
-		RejoinHint(d.snap, name))
-}
-
-// RejoinHint helps to choose among the nodes that have a name. A machine that joins again is a new node, so the cluster
-// cannot tell that its data is what a move has left behind. The text begins with a semicolon, or is empty.
-func RejoinHint(snap *cluster.Snapshot, name string) string {
-	if v := snap.Volume(name); v != nil {
-		for _, o := range v.Outdated {
-			if snap.Node(o.Node) == nil && snap.Node(o.MovedTo) != nil {
-				return "; the data was moved to " + nodeName(snap, o.MovedTo) + " from a node that was removed, " +
-					"so if that machine has joined again, its volume is outdated"
-			}
-		}
-	}
-	return ""
+	return statuscode.VolumeUndecided.Text(fmt.Sprintf("there is a volume %s on %s; %s", name, where, advice))
 }
 
 // apart says that no node has all of the task's volumes.
 func (d *decision) apart(all []Place) string {
 	return statuscode.VolumeUndecided.Text("no node has all its volumes: " + placesText(d.snap, all) +
-		"; move them to one node with 'miniswarm volume move VOLUME NODE', " +
-		"or start without some of them with the constraint node.hostname==NODE")
+		"; move them to one node with 'miniswarm volume move VOLUME NODE'")
 }
 
 // excluded says that the node with the data does not meet the task's constraints.
@@ -113,7 +93,7 @@ func (d *decision) excluded(p Place) string {
 	})
 	if len(others) > 0 && !severalReplicas(d.service) {
 		advice += "; to continue with the volume of that name on " + nodesWith(d.snap, p.Volume, others) +
-			", add the constraint node.hostname==NODE"
+			", run 'miniswarm volume move --from-copy --force " + p.Volume + " NODE'"
 	}
 	return statuscode.VolumeExcluded.Text(sized(d.snap, p), p.Volume, advice)
 }
@@ -130,13 +110,13 @@ func (d *decision) howToMeet(n *cluster.Node) string {
 	return fmt.Sprintf("meet or change the constraint %s", c)
 }
 
-// afterForce says what a forced update is good for once the place's node is removed.
-func (ix *Index) afterForce(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
-	others := ix.alternatives(snap, s, p)
+// howToGiveUp says how a replica starts once the place's node is removed, and with what.
+func (ix *Index) howToGiveUp(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
+	others, command := ix.alternatives(snap, s, p), giveUpCommand(shortID(p.Node), p.Volume)
 	if len(others) == 0 {
-		return "to start without the data"
+		return "to give up the data, run " + command
 	}
-	return "to continue with the volume of that name on " + nodesWith(snap, p.Volume, others)
+	return "to continue with the volume of that name on " + nodesWith(snap, p.Volume, others) + ", run " + command
 }
 
 // alternatives returns the other nodes with a volume of that name which the service could take.
@@ -156,8 +136,7 @@ func (ix *Index) alternatives(snap *cluster.Snapshot, s *cluster.Service, p Plac
 
 // lost says that the node with the data was removed.
 func (d *decision) lost(p Place) string {
-	advice := fmt.Sprintf("%s, run 'miniswarm service update --force %s'",
-		d.afterForce(d.snap, d.service, p), d.service.Spec.Name)
+	advice := d.howToGiveUp(d.snap, d.service, p)
 	if restore := failoverCommand(d.snap, p); restore != "" {
 		advice = "to recover from its standby copy, run " + restore + "; " + advice
 	} else {
@@ -176,7 +155,7 @@ func (ix *Index) backupFirst(snap *cluster.Snapshot, s *cluster.Service, p Place
 	if len(ix.alternatives(snap, s, p)) > 0 {
 		return ""
 	}
-	return "to recover from a backup, first run " + FromBackup(p.Volume) + "; "
+	return "to recover from a backup, run " + FromBackup(p.Volume) + "; "
 }
 
 // failoverCommand returns the command that fails over to the newest standby copy of a volume, "" if there is none.

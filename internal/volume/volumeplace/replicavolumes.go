@@ -62,22 +62,15 @@ func isAway(n *cluster.Node) bool {
 	return n == nil || n.Status.State == swarm.NodeStateDown || n.Spec.Availability == swarm.NodeAvailabilityDrain
 }
 
-// waitsOnlyForReplicaVolumes reports whether a task is pending for nothing but replica volumes on a node that is away.
-// Nobody has declared that data, and it is kept, so a forced update may give it up.
-func waitsOnlyForReplicaVolumes(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task) bool {
-	if t.NodeID != "" || Stays(s) || len(Pins(snap, s, t)) == 0 {
-		return false
-	}
-	return isAway(snap.Node(replicadata.NodeOf(snap, t)))
-}
-
-// HowToStartEmpty continues the reason why a task waits for a node. It returns "" unless replica volumes are the cause.
+// HowToStartEmpty continues the reason why a task waits for a node. It returns "" unless the task is pending for nothing
+// but replica volumes on a node that is away.
 func HowToStartEmpty(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task) string {
-	if !waitsOnlyForReplicaVolumes(snap, s, t) {
+	names, node := awaitedBy(snap, s, t), replicadata.NodeOf(snap, t)
+	if t.NodeID != "" || Stays(s) || len(names) == 0 || !isAway(snap.Node(node)) {
 		return ""
 	}
-	return fmt.Sprintf("; to start without the data, run 'miniswarm service update --force %s'; "+
-		"if it is only a cache, add %s: \"false\" to deploy.labels", s.Spec.Name, cluster.LabelStayWithVolumes)
+	return fmt.Sprintf("; to give up the data, run %s; if it is only a cache, add %s: \"false\" to deploy.labels",
+		GiveUpCommand(snap, Place{names[0], node}), cluster.LabelStayWithVolumes)
 }
 
 // movedReplicaVolumes returns the available node to which a person has moved the task's replica volumes, or "".
@@ -116,21 +109,6 @@ func failingOver(snap *cluster.Snapshot, n *cluster.Node) (warnings []string) {
 		}
 	}
 	return warnings
-}
-
-// stopsWaiting warns of an update, such as scaling up, after which a waiting replica fails over.
-func stopsWaiting(snap *cluster.Snapshot, old, s *cluster.Service) []string {
-	if old == nil || replicadata.Waits(snap, s) {
-		return nil
-	}
-	for t := range snap.TasksOfService(s.ID) {
-		if t.Wanted() && waitsOnlyForReplicaVolumes(snap, old, t) {
-			return []string{fmt.Sprintf("%s no longer waits for node %s: it can start empty, and leave its data behind as "+
-				"the outdated volume %s; %s", replicaName(s, t.Slot),
-				nodeName(snap, replicadata.NodeOf(snap, t)), list(writtenNames(t)), howToReturn)}
-		}
-	}
-	return nil
 }
 
 // scaledDown says what becomes of the replica volumes of the replicas that an update removes.

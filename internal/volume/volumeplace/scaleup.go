@@ -9,21 +9,89 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
-// Each node has its own volume of a given name, so replicas on different nodes do not share data. This file warns about
-// that when a service gets more replicas, and gives the reason to refuse it for a site: a service with a domain.
+// Each node has its own volume of a given name, so replicas on different nodes do not share data. This file gives the
+// reason to refuse more replicas if they would lack the data of the first, and warns if there is no data yet.
 
-// furtherReplicas says that the new replicas of a service that had one do not see its data. Of a new service it says so
-// only if that has a domain: the members of a store are meant to have a volume each, and those of a site are not.
+// Split returns why a service cannot have more replicas, "" if it can. old is nil for a new service. A node's report
+// cannot say that a volume in use is empty, so isEmpty should ask the node. It may be nil.
+func Split(snap *cluster.Snapshot, old, s *cluster.Service, isEmpty func(Place) bool) string {
+	if why := stopsWaiting(snap, old, s); why != "" || !outgrowsItsVolumes(snap, old, s) {
+		return why
+	}
+	ix := IndexOf(snap)
+	d := decision{Index: ix, snap: snap, service: s}
+	for _, name := range commonVolumes(s) {
+		nodes := ix.holders(snap, name)
+		if home := Next(snap, old, SingleSlot(snap, old)).Labels[cluster.LabelVolumeNode]; hadOne(snap, old) && home != "" {
+			nodes = []string{snap.Volume(name).Follow(home)} // what other nodes have under the name is not its data
+		}
+		if len(nodes) != 1 || d.copiesOf(volume{name: name}) != nil {
+			continue
+		}
+		p := Place{name, nodes[0]}
+		if mayRunElsewhere(snap, s, p.Node) && ix.hasCopy(snap, p) && (isEmpty == nil || !isEmpty(p)) {
+			return fmt.Sprintf("replicas of %[1]s on other nodes would lack the data of volume %[2]s, which is only on %[3]s; "+
+				"to share it, keep them on that node with --constraint-add node.hostname==%[3]s; to give each replica a "+
+				"separate, empty volume, add --replicas-max-per-node 1; these flags of 'miniswarm service update' are "+
+				"constraints and max_replicas_per_node under deploy.placement in a Compose file",
+				s.Spec.Name, name, nodeName(snap, p.Node))
+		}
+	}
+	return ""
+}
+
+// outgrowsItsVolumes reports whether a service gets more replicas, although nobody has said that they are to have
+// separate data. A service that was created with several replicas is meant so, unless it has a domain.
+func outgrowsItsVolumes(snap *cluster.Snapshot, old, s *cluster.Service) bool {
+	if old == nil || settings.Replicas(&s.Spec) <= settings.Replicas(&old.Spec) || !Stays(s) || !severalReplicas(s) {
+		return false
+	}
+	if p := s.Spec.TaskTemplate.Placement; p != nil && p.MaxReplicas > 0 {
+		return false
+	}
+	return hadOne(snap, old) || cluster.HasDomain(s.Spec.Labels)
+}
+
+// hadOne reports whether a service has at most one replica, and all its replicas have had their volumes on one node.
+// The slots that a service is scaled down from remember their nodes.
+func hadOne(snap *cluster.Snapshot, s *cluster.Service) bool {
+	var nodes []string
+	for t := range snap.TasksOfService(s.ID) {
+		if names := Names(t, nil); len(names) > 0 && Home(t) != "" &&
+			t == Record(slices.Collect(snap.TasksOfSlot(s.ID, t.Slot))) {
+			nodes = append(nodes, snap.Volume(names[0]).Follow(Home(t)))
+		}
+	}
+	return settings.Replicas(&s.Spec) <= 1 && len(slices.Compact(nodes)) == 1
+}
+
+// stopsWaiting returns why a service cannot have more replicas while its only one waits for replica volumes: as one of
+// several, it would start without them.
+func stopsWaiting(snap *cluster.Snapshot, old, s *cluster.Service) string {
+	if old == nil || replicadata.IsSingle(s) || !settings.StayWithVolumes.Bool(s.Spec.Labels) {
+		return ""
+	}
+	for t := range snap.TasksOfService(old.ID) {
+		if hint := HowToStartEmpty(snap, old, t); hint != "" && t.Wanted() {
+			return fmt.Sprintf("%s waits for its data on node %s, and as one of several replicas it would start empty; "+
+				"bring that node back first%s", replicaName(s, t.Slot), nodeName(snap, replicadata.NodeOf(snap, t)), hint)
+		}
+	}
+	return ""
+}
+
+// furtherReplicas says that replicas will not see each other's data. Of a new service it says so only if that has a
+// domain: the members of a store are meant to have a volume each, and those of a site are not.
 func furtherReplicas(snap *cluster.Snapshot, old, s *cluster.Service) []string {
-	names := commonVolumes(s, old == nil)
-	hadOne := old != nil && Stays(old) && settings.Replicas(&old.Spec) == 1
-	newSite := old == nil && cluster.HasDomain(s.Spec.Labels)
-	if !hadOne && !newSite {
+	names := commonVolumes(s)
+	isNewSite := old == nil && cluster.HasDomain(s.Spec.Labels) && severalReplicas(s)
+	if len(names) == 0 || !isNewSite && !outgrowsItsVolumes(snap, old, s) {
 		return nil
 	}
-	if len(names) == 0 || !spreads(snap, s) {
+	if !spreads(snap, s) || !slices.Contains(writtenBy(s), names[0]) {
 		return nil
 	}
 	return []string{fmt.Sprintf("each node has its own volume %s: replicas of %s on other nodes do not see the data "+
@@ -31,58 +99,38 @@ func furtherReplicas(snap *cluster.Snapshot, old, s *cluster.Service) []string {
 		names[0], s.Spec.Name)}
 }
 
-// SplitSite returns why a service with a domain cannot have more replicas, "" if it can. Visitors would get its files
-// from one replica and not from the next, and their uploads would be scattered.
-func SplitSite(snap *cluster.Snapshot, old, s *cluster.Service) string {
-	names := commonVolumes(s, true)
-	grows := old != nil && settings.Replicas(&s.Spec) > settings.Replicas(&old.Spec)
-	if len(names) == 0 || !grows {
-		return ""
-	}
-	if !Stays(s) || !cluster.HasDomain(s.Spec.Labels) || !spreads(snap, s) {
-		return ""
-	}
-	ix := IndexOf(snap)
-	for _, name := range names { // otherwise it has no data yet, or has had a volume on each node before
-		if holders := ix.holders(snap, name); len(holders) == 1 && snap.Node(holders[0]) != nil {
-			return splitText(s.Spec.Name, name, nodeName(snap, holders[0]))
-		}
-	}
-	return ""
-}
-
-func splitText(service, volume, node string) string {
-	return fmt.Sprintf("replicas of %[1]s on other nodes would serve its domain from an empty volume, because %[2]s is "+
-		"only on %[3]s; to let them share it, add node.hostname==%[3]s to deploy.placement.constraints in the Compose "+
-		"file, or without a file run 'miniswarm service update --constraint-add node.hostname==%[3]s %[1]s'; "+
-		"remove that constraint before you move the volume; if the volume is only a cache, add "+
-		"--stay-with-volumes=false (the label %[4]s)", service, volume, node, cluster.LabelStayWithVolumes)
-}
-
-// spreads reports whether a service has several replicas, and more than one node for them.
-func spreads(snap *cluster.Snapshot, s *cluster.Service) bool {
-	constraints, nodes := parsed(&s.Spec.TaskTemplate), 0
+// mayRunElsewhere reports whether a new replica may start on another node than this one. Drained nodes count only if it
+// would be pending until then.
+func mayRunElsewhere(snap *cluster.Snapshot, s *cluster.Service, id string) bool {
+	constraints, home := parsed(&s.Spec.TaskTemplate), snap.Node(id)
+	startsAtOnce := takesTasks(home) && meets(home, constraints)
 	for n := range snap.Nodes() {
-		if meets(n, constraints) && n.Spec.Availability != swarm.NodeAvailabilityDrain {
-			nodes++
+		if n.ID != id && meets(n, constraints) && (n.Spec.Availability != swarm.NodeAvailabilityDrain || !startsAtOnce) {
+			return true
 		}
 	}
-	return severalReplicas(s) && nodes > 1
+	return false
 }
 
-// commonVolumes returns the local volumes that all replicas mount by one name. With onlyData, it leaves out those
-// that each node fills with a project's files.
-func commonVolumes(s *cluster.Service, onlyData bool) (names []string) {
+// spreads reports whether a service has more than one node for its replicas.
+func spreads(snap *cluster.Snapshot, s *cluster.Service) bool {
+	for n := range snap.Nodes() {
+		if takesTasks(n) && meets(n, parsed(&s.Spec.TaskTemplate)) {
+			return mayRunElsewhere(snap, s, n.ID)
+		}
+	}
+	return false
+}
+
+// commonVolumes returns the local volumes that all replicas mount by one name, without those that each node fills with
+// a project's files.
+func commonVolumes(s *cluster.Service) (names []string) {
 	t := Sample(s, 1)
 	for _, v := range volumesOf(t, nil) {
-		if v.ofSlot || v.kind != named {
-			continue
+		isFilled := func(m mount.Mount) bool { id, _ := cluster.Seed(m); return m.Source == v.name && id != "" }
+		if !v.ofSlot && v.kind == named && !slices.ContainsFunc(t.Spec.ContainerSpec.Mounts, isFilled) {
+			names = append(names, v.name)
 		}
-		filled := func(m mount.Mount) bool { id, _ := cluster.Seed(m); return m.Source == v.name && id != "" }
-		if onlyData && slices.ContainsFunc(t.Spec.ContainerSpec.Mounts, filled) {
-			continue
-		}
-		names = append(names, v.name)
 	}
 	return names
 }

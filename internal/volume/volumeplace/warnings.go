@@ -27,7 +27,6 @@ func Warnings(snap *cluster.Snapshot, old, s *cluster.Service) []string {
 	warnings := changedOptions(snap, old, s)
 	warnings = append(warnings, unpinned(snap, old, s)...)
 	warnings = append(warnings, scaledDown(snap, old, s)...)
-	warnings = append(warnings, stopsWaiting(snap, old, s)...)
 	if First(s.Spec.TaskTemplate.ContainerSpec) == "" {
 		if old != nil && Pinned(snap, old) {
 			return append(warnings, predict(snap, s)...)
@@ -98,29 +97,12 @@ func predict(snap *cluster.Snapshot, s *cluster.Service) (warnings []string) {
 			text = "will not start: " + v.Wait
 		case vanished != "":
 			text = vanished
-		case givesUpNow(t, slot) && statuscode.CauseOf(Record(slot)) == cluster.CauseVolumeMissing:
-			text = "abandons the missing data of volume " + firstName(t) + ", and starts " + with(snap, v)
-		case givesUpNow(t, slot) && v.Node == "" && !Stays(s):
-			text = "starts empty, and leaves its data behind as the outdated volume " + list(writtenNames(t)) + "; " +
-				howToReturn
-		case givesUpNow(t, slot) && v.Node != "":
-			text = "no longer waits for the removed node, and starts " + with(snap, v) +
-				", which has its data only if that is the same machine or you have put the data there"
-		case givesUpNow(t, slot):
-			text = "abandons the data " +
-				"that volume " + firstName(t) + " had on a removed node, and starts " + with(snap, v)
-		case len(left) > 0 && !Stays(s):
-			text = "starts empty, and leaves its data behind as the outdated volume " + placesText(snap, left) + "; " +
-				howToReturn
 		case len(left) > 0:
-			along := "to move the data too, " +
-				"run 'miniswarm volume move " + left[0].Volume + " NODE' before such a change; "
-			text = fmt.Sprintf("leaves the data of volume %s behind, and starts %s; the data stays where it is; %s"+
-				"to return to it, use the constraint node.hostname==%s",
-				placesText(snap, left), with(snap, v), along, nodeName(snap, left[0].Node))
+			text = fmt.Sprintf("starts %s, not with the data of volume %s; to use that, add the constraint node.hostname==%s",
+				with(snap, v), placesText(snap, left), nodeName(snap, left[0].Node))
 		case v.Node != "" && !takesTasks(snap.Node(v.Node)):
 			text = "can start only on node " + sized(snap, Place{v.Volume, v.Node}) + ", which has its volume " +
-				v.Volume + " and is not accepting tasks; " + howToStart(snap, s, Place{v.Volume, v.Node})
+				v.Volume + " and is not accepting tasks; " + howToStart(snap, Place{v.Volume, v.Node})
 		}
 		if text != "" {
 			replicas[text] = append(replicas[text], replicaName(s, num))
@@ -132,11 +114,6 @@ func predict(snap *cluster.Snapshot, s *cluster.Service) (warnings []string) {
 	return fewOf(warnings)
 }
 
-// givesUpNow reports whether a slot's next task is the first one to give up the slot's data.
-func givesUpNow(next *cluster.Task, slot []*cluster.Task) bool {
-	return gaveUp(next) && !gaveUp(Record(slot))
-}
-
 // fewOf sorts warnings, and replaces the last ones of many by their number.
 func fewOf(warnings []string) []string {
 	slices.Sort(warnings)
@@ -145,14 +122,6 @@ func fewOf(warnings []string) []string {
 			"'miniswarm volume ls' shows where the volumes are", more))
 	}
 	return warnings
-}
-
-// firstName returns a name for the volumes of a task that has some.
-func firstName(t *cluster.Task) string {
-	if names := Names(t, nil); len(names) > 0 {
-		return names[0]
-	}
-	return First(t.Spec.ContainerSpec)
 }
 
 // with says what a task finds on its node in place of its data.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"maps"
 	"slices"
 	"strings"
@@ -14,7 +15,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
-	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
@@ -111,27 +111,21 @@ func repeatedNames(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.F
 	var unused []volumelist.Entry
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		entries := byName[name]
-		if len(entries) < 2 || intended(snap, entries) {
+		if len(entries) < 2 || intended(snap, entries) || volumeplace.IsDataSet(snap, name) {
 			continue
 		}
-		twice := slices.IndexFunc(entries, func(e volumelist.Entry) bool { return volumeplace.Heir(snap, placeOf(e)) != nil })
 		switch away := slices.IndexFunc(entries, volumelist.Entry.Unreachable); {
-		case twice >= 0:
-			found = append(found, listedTwice(snap, entries[twice]))
 		case !slices.ContainsFunc(entries, func(e volumelist.Entry) bool { return len(e.Users()) > 0 }):
 			unused = append(unused, entries[0])
 		case away >= 0:
 			found = append(found, doctor.Bad(volumesCheck, fmt.Sprintf("Remove none of them while %s is unreachable: "+
-				"another may be all that is left, or the same volume on a machine that has joined again.",
-				entries[away].Node),
-				"volume %s is listed on %d nodes: %s%s", name, len(entries), someOf(entries, placeText),
-				volumeplace.RejoinHint(snap, name)))
+				"another may be newer, or all that is left.", entries[away].Node),
+				"volume %s is listed on %d nodes: %s", name, len(entries), someOf(entries, placeText)))
 		default:
 			found = append(found, doctor.Bad(volumesCheck, fmt.Sprintf("Find out which data is right, and delete the "+
 				"other with all that was written to it: 'miniswarm volume rm --node NODE %s'. "+
 				"If both are needed, give them different names.", name),
-				"volume %s is on %d nodes, each with its own data: %s%s", name, len(entries), someOf(entries, placeText),
-				volumeplace.RejoinHint(snap, name)))
+				"volume %s is on %d nodes, each with its own data: %s", name, len(entries), someOf(entries, placeText)))
 		}
 	}
 	if len(unused) > 0 {
@@ -141,28 +135,11 @@ func repeatedNames(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.F
 	return found
 }
 
-func placeOf(e volumelist.Entry) volumeplace.Place {
-	return volumeplace.Place{Volume: e.Name, Node: e.NodeID}
-}
-
-// listedTwice is the finding about the entry of a node whose machine has come back as a new node with that volume.
-func listedTwice(snap *cluster.Snapshot, e volumelist.Entry) doctor.Finding {
-	var user *cluster.Service
-	if len(e.Services) > 0 {
-		user = snap.Service(e.Services[0].ID)
-	}
-	hint := "Do not remove the volume: " + volumeplace.HowToGoOn(snap, user, placeOf(e)) + "."
-	if len(e.Services) > 1 {
-		hint += " Update its other services likewise."
-	}
-	return doctor.Bad(volumesCheck, hint, "volume %s is listed twice on %s, but is probably one volume", e.Name, e.Node)
-}
-
 func placeText(e volumelist.Entry) string {
 	if users := e.Users(); len(users) > 0 {
 		return fmt.Sprintf("%s (%s, used by %s)", e.Node, e.SizeText(), strings.Join(users, " and "))
 	}
-	return fmt.Sprintf("%s (%s, unused)", e.Node, e.SizeText())
+	return fmt.Sprintf("%s (%s)", e.Node, e.SizeText())
 }
 
 // intended reports whether the services explain why several nodes have a name: one of them runs on several nodes or is

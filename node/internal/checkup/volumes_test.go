@@ -45,7 +45,7 @@ func TestVolumeFindings(t *testing.T) {
 		{entries{withFree(50 << 30), copied(volumelist.Copy{})}, doctor.Ok, "1 volume;"},
 		{entries{withFree(4 << 30)}, doctor.Warning, "a has 4.0 GiB free of 100.0 GiB; it holds volume db (2.0 KiB)"},
 		{entries{withFree(1 << 20)}, doctor.Failure, "1.0 MiB free"},
-		{entries{on("a", "pg"), on("b")}, doctor.Warning, "a (2.0 KiB, used by pg), b (2.0 KiB, unused)"},
+		{entries{on("a", "pg"), on("b")}, doctor.Warning, "a (2.0 KiB, used by pg), b (2.0 KiB)"},
 		{entries{on("a", "pg"), on("b", "dump")}, doctor.Warning, "on 2 nodes"},
 		{entries{on("a", "web"), on("b", "web"), on("c")}, doctor.Ok, "1 volume;"},
 		{entries{on("a"), on("b")}, doctor.Ok, "unused, and on several nodes"},

@@ -177,7 +177,7 @@ func (w *fullBackup) unrestored(snap *cluster.Snapshot) (places []volumeplace.Pl
 }
 
 // moveVolumes records each location in places as moved to node (true) or as not restored (false). Transfers and standby
-// copies were lost with the machines. The recorded host names keep a volume outdated if its old machine joins again.
+// copies were lost with the machines.
 func moveVolumes(snap *cluster.Snapshot, places map[volumeplace.Place]bool, node string, now time.Time) (
 	changes []cluster.Change, warnings []string,
 ) {

@@ -30,7 +30,7 @@ func TestRecoveryGivesUpMovesAndKeepsTheirTargets(t *testing.T) {
 	if v := state.Snapshot().Volume("db"); v.Transfer != nil || len(v.Outdated) > 0 || v.Leftovers[0].Marked {
 		t.Errorf("the volume is %+v", v)
 	}
-	if got := strings.Join(p.Report.Warnings, "\n"); !strings.Contains(got, "volume db from vm2 to vm3 is abandoned") {
+	if got := strings.Join(p.Report.Warnings, "\n"); !strings.Contains(got, "volume db from vm2 to vm3 is canceled") {
 		t.Errorf("the warnings are %q", got)
 	}
 }

@@ -61,33 +61,26 @@ func (w *fullBackup) describe(
 	}
 	ix := volumeplace.IndexOf(after)
 	for s := range after.Services() {
-		whys, resume := awaitedData(before, after, ix, s, self, r)
-		if unused := namedAfterNodes(before, s, after.Node(self)); len(unused) > 0 {
-			whys, resume = append(whys, unused...), false
-		}
+		whys := append(awaitedData(before, after, ix, s, self, r), namedAfterNodes(before, s, after.Node(self))...)
 		unfit := obstacles(after, s, after.Node(self), len(whys) > 0)
 		for _, why := range slices.Concat(whys, unfit, missingBridges(after, s, self, networks)) {
 			r.Waiting = append(r.Waiting, s.Spec.Name+": "+why)
-		}
-		if resume {
-			r.Resume = append(r.Resume, s.Spec.Name)
 		}
 		for _, d := range domain.Claimed(&s.Spec) {
 			r.Domains = append(r.Domains, d.Name)
 		}
 	}
-	for _, list := range []*[]string{&r.Forgotten, &r.Waiting, &r.Resume, &r.Domains} {
+	for _, list := range []*[]string{&r.Forgotten, &r.Waiting, &r.Domains} {
 		slices.Sort(*list)
 		*list = slices.Compact(*list)
 	}
 	return r
 }
 
-// awaitedData returns a message for each missing volume that a replica of the service waits for. resume is set if the
-// backup has all of them. Only then is it safe to advise a forced update, which abandons data that was not imported.
+// awaitedData returns a message for each missing volume that a replica of the service waits for.
 func awaitedData(
 	before, after *cluster.Snapshot, ix *volumeplace.Index, s *cluster.Service, self string, r *backup.Restored,
-) (whys []string, resume bool) {
+) (whys []string) {
 	var skipped []string
 	for t := range after.TasksOfService(s.ID) {
 		if !isReplica(after, t) || t.NodeID != "" {
@@ -111,21 +104,20 @@ func awaitedData(
 				skipped = append(skipped, text+"; the steps below bring it back")
 			} else if dir := volumeplace.DirectoryOf(s, p.Volume); dir != "" && p.Node != self {
 				whys = append(whys, fmt.Sprintf("%s, which is the directory %s and is not in the backup; restore it "+
-					"on this node, and before others join, run 'miniswarm service update --force %s'", text, dir, s.Spec.Name))
+					"on this node, and before others join, run %s", text, dir, volumeplace.GiveUpCommand(after, p)))
 			} else if p.Node != self && slices.Contains(volumeplace.Pins(after, s, t), p.Volume) {
-				whys = append(whys, fmt.Sprintf("%s, which this backup lacks; take it from another with %s, and "+
-					"then run 'miniswarm service update --force %s'", text, volumeplace.FromBackup(p.Volume), s.Spec.Name))
+				whys = append(whys, fmt.Sprintf("%s, which this backup lacks; take it from another with %s",
+					text, volumeplace.FromBackup(p.Volume)))
 			}
 		}
 		for _, p := range places {
 			if p.Node == self && len(skipped) > others {
 				whys = append(whys, fmt.Sprintf("a replica needs its volume %[1]s beside those that you import; "+
-					"after the steps, run 'miniswarm volume move %[1]s NODE', and then "+
-					"'miniswarm service update --force %[2]s'", p.Volume, s.Spec.Name))
+					"after the steps, run 'miniswarm volume move %[1]s NODE'", p.Volume))
 			}
 		}
 	}
-	return append(whys, skipped...), len(whys) == 0 && len(skipped) > 0
+	return append(whys, skipped...)
 }
 
 // namedAfterNodes returns a sentence for each volume that the service would not ask for on the new node.

@@ -73,8 +73,8 @@ func TestTheReportDoesNotAdviseToGiveUpData(t *testing.T) {
 		if strings.Contains(said, "--constraint-rm") != full || strings.Contains(said, "--from-backup") == full {
 			t.Errorf("with %d volumes, the report says:\n%s", len(volumes), said)
 		}
-		if !full && !strings.Contains(said, "wal from a, which this backup lacks") || len(p.Report.All.Resume) > 0 {
-			t.Errorf("with %d volumes, the report forces %v, and says:\n%s", len(volumes), p.Report.All.Resume, said)
+		if !full && !strings.Contains(said, "wal from a, which this backup lacks") {
+			t.Errorf("with %d volumes, the report says:\n%s", len(volumes), said)
 		}
 	}
 }
@@ -112,8 +112,8 @@ func TestTheReportNamesVolumesThatItsStepsDoNotBringBack(t *testing.T) {
 		p := &Plan{salvaged: &raftstore.Salvaged{State: state}, state: &statedir.State{}, full: w, all: true}
 		p.self.NodeID, p.Report.NodeID = "new", "new"
 		must(t, (&Machine{Now: time.Now}).makeOnlyManager(p, nil, state.Snapshot()))
-		if said := strings.Join(p.Report.All.Waiting, "\n"); !strings.Contains(said, want) || p.Report.All.Resume != nil {
-			t.Errorf("with %q, the report forces %v, and says:\n%s", sources, p.Report.All.Resume, said)
+		if said := strings.Join(p.Report.All.Waiting, "\n"); !strings.Contains(said, want) {
+			t.Errorf("with %q, the report says:\n%s", sources, said)
 		}
 	}
 }

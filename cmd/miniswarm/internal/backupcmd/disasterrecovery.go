@@ -72,12 +72,8 @@ func restoredSteps(r *backup.Restored, addr string) []string {
 			"miniswarm node update --label-add KEY=VALUE NODE")
 	}
 	if len(r.Namesakes) > 0 {
-		start := "When all volumes are imported, make each new node active, and let the services use it:\n" +
-			"miniswarm node update --availability active NODE"
-		for _, service := range r.Resume {
-			start += "\nminiswarm service update --force " + screen.Plain(service)
-		}
-		steps = append(steps, start)
+		steps = append(steps, "When all volumes are imported, make each new node active:\n"+
+			"miniswarm node update --availability active NODE")
 	}
 	if len(r.Domains) > 0 {
 		steps = append(steps, "Point these names at this machine in DNS: "+screen.Plain(strings.Join(r.Domains, ", ")))

@@ -1,0 +1,83 @@
+package volumeplace
+
+import (
+	"slices"
+
+	"github.com/docker/docker/api/types/mount"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// A volume that no service writes cannot fork, so its copies on several nodes are one data set. This file lets the
+// services that read it run on each of those nodes.
+
+// writtenBy returns the names of the volumes that a service may write to, or that nodes fill by themselves: with a
+// project's files, or by their driver's options.
+func writtenBy(s *cluster.Service) (names []string) {
+	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
+		for _, m := range c.Mounts {
+			seed, _ := cluster.Seed(m)
+			if m.Type == mount.TypeVolume && (!m.ReadOnly || seed != "" || len(driverOptions(m)) > 0) {
+				names = append(names, m.Source)
+			}
+		}
+	}
+	return names
+}
+
+// IsDataSet reports whether services mount a volume, and all only read it.
+func IsDataSet(snap *cluster.Snapshot, name string) (isRead bool) {
+	for s := range snap.Services() {
+		if slices.Contains(writtenBy(s), name) {
+			return false
+		}
+		isRead = isRead || slices.Contains(Names(Sample(s, 1), nil), name)
+	}
+	return isRead
+}
+
+// isOnlyRead reports whether a volume of the task is a data set.
+func (d *decision) isOnlyRead(vol volume) bool {
+	if vol.kind != named || vol.ofSlot || slices.Contains(writtenBy(d.service), vol.name) {
+		return false
+	}
+	for id := range d.writers[vol.name] {
+		if id != d.service.ID { // its stored spec may be an earlier one
+			return false
+		}
+	}
+	return true
+}
+
+// copiesOf returns the nodes that have a data set, nil if the volume is none or nothing is known to be in it. A reader
+// may have left an empty volume on other nodes.
+func (d *decision) copiesOf(vol volume) []string {
+	if !d.isOnlyRead(vol) {
+		return nil
+	}
+	return slices.DeleteFunc(d.holders(d.snap, vol.name), func(id string) bool {
+		if n := d.snap.Node(id); n != nil {
+			v, _ := n.Volume(vol.name)
+			isArriving := slices.Contains(d.snap.Volume(vol.name).Originals(), id) && v.Size == cluster.UnknownSize
+			return v.Size <= 0 && !isArriving
+		}
+		return true
+	})
+}
+
+// anyOf returns the destination for a task that may run on each of several nodes.
+func (d *decision) anyOf(name string, nodes []string) Destination {
+	usable := slices.DeleteFunc(slices.Clone(nodes), func(id string) bool {
+		return !takesTasks(d.snap.Node(id)) || !meets(d.snap.Node(id), d.constraints)
+	})
+	if len(usable) == 0 {
+		return d.on(Place{name, nodes[0]})
+	}
+	var v Destination
+	for n := range d.snap.Nodes() {
+		if !slices.Contains(usable, n.ID) {
+			v.Avoid = append(v.Avoid, "node.id!="+n.ID)
+		}
+	}
+	return v
+}
