@@ -67,7 +67,6 @@ func TestADataSetOnEveryNodeIsRead(t *testing.T) {
 	for _, host := range []string{"vm2", "vm3"} {
 		c.typed(t, "volume import dataset", host, "-i", "/tmp/set.tar")
 	}
-	c.untilPrinted(t, "volume ls --format {{.Size}}", `(?s)KiB.*KiB`)
 	c.typed(t, "service create -d --name reader --replicas 4 --mount src=dataset,dst=/data,ro", c.witness+":1")
 	if hosts := replicasPerHost(c.waitRunning(t, "reader", 4)); hosts["vm2"] != 2 || hosts["vm3"] != 2 {
 		t.Errorf("the readers run on %v", hosts)

@@ -185,7 +185,8 @@ func TestReadersRunWhereverTheDataSetIs(t *testing.T) {
 	}{
 		"a job":               {job, false, [3]int64{1, 1, 1}, "node1 node2 node3"},
 		"replicas":            {replicas(4), false, [3]int64{1, 1, 0}, "node1 node2"},
-		"one copy":            {replicas(4), false, [3]int64{cluster.UnknownSize, 0, 1}, "node3"},
+		"one copy":            {replicas(4), false, [3]int64{0, 0, 1}, "node3"},
+		"just imported":       {replicas(4), false, [3]int64{cluster.UnknownSize, 0, 1}, "node1 node3"},
 		"a job with a writer": {job, true, [3]int64{1, 1, 1}, "node2"},
 	} {
 		w := newDataWorld(t)

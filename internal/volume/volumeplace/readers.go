@@ -49,19 +49,19 @@ func (d *decision) isOnlyRead(vol volume) bool {
 	return true
 }
 
-// copiesOf returns the nodes that have a data set, nil if the volume is none or nothing is known to be in it. A reader
-// may have left an empty volume on other nodes.
+// copiesOf returns the nodes that have a data set, nil if the volume is none. A reader may have left an empty volume on
+// other nodes. One that is not measured yet counts unless a task has used it, because it may just have been imported.
 func (d *decision) copiesOf(vol volume) []string {
 	if !d.isOnlyRead(vol) {
 		return nil
 	}
 	return slices.DeleteFunc(d.holders(d.snap, vol.name), func(id string) bool {
-		if n := d.snap.Node(id); n != nil {
-			v, _ := n.Volume(vol.name)
-			isArriving := slices.Contains(d.snap.Volume(vol.name).Originals(), id) && v.Size == cluster.UnknownSize
-			return v.Size <= 0 && !isArriving
+		n, u := d.snap.Node(id), d.uses[vol.name][id]
+		if n == nil || u == nil || !u.reported {
+			return true
 		}
-		return true
+		v, _ := n.Volume(vol.name)
+		return v.Size == 0 || v.Size == cluster.UnknownSize && u.ended > 0
 	})
 }
 

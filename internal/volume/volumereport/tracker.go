@@ -270,7 +270,13 @@ func (t *Tracker) mayBeEmpty(all []*volume.Volume) bool {
 	})
 }
 
-func mayWrite(c container.Summary) bool { return c.State != container.StateExited }
+// mayWrite reports whether one of the containers may write to a volume.
+func mayWrite(users []container.Summary, name string) bool {
+	isWritable := func(m container.MountPoint) bool { return m.Name == name && m.RW }
+	return slices.ContainsFunc(users, func(c container.Summary) bool {
+		return c.State != container.StateExited && slices.ContainsFunc(c.Mounts, isWritable)
+	})
+}
 
 // users returns the containers that mount each volume.
 func (t *Tracker) users(ctx context.Context) (map[string][]container.Summary, error) {
@@ -311,7 +317,7 @@ func (t *Tracker) replace(all []*volume.Volume, users map[string][]container.Sum
 			t.quiet = 0 // a new volume grows fast
 		}
 		// A directory that is bound may be empty because its disk is not mounted.
-		if users == nil || len(v.Options) > 0 || slices.ContainsFunc(users[v.Name], mayWrite) {
+		if users == nil || len(v.Options) > 0 || mayWrite(users[v.Name], v.Name) {
 			changed = e.markMaybeWritten() || changed
 		} else if e.idleSince.IsZero() {
 			e.idleSince = time.Now()

@@ -171,7 +171,7 @@ func TestOnlyAVolumeThatIsCertainlyEmptyHasSizeZero(t *testing.T) {
 		}
 		use := func(state container.ContainerState) {
 			e.mu.Lock()
-			e.containers = []container.Summary{{State: state, Mounts: []container.MountPoint{{Name: "db"}}}}
+			e.containers = []container.Summary{{State: state, Mounts: []container.MountPoint{{Name: "db", RW: true}}}}
 			e.mu.Unlock()
 			must(t, tr.Refresh(ctx))
 		}
@@ -207,7 +207,7 @@ func TestAskMeasuresLikeDu(t *testing.T) {
 			os.WriteFile(filepath.Join(outside, "c"), make([]byte, 1<<20), 0o600), os.Symlink(outside, in("link")))
 		unmounted := local("disk", t.TempDir())
 		unmounted.Options = map[string]string{"type": "ext4", "device": "/dev/sdb1"}
-		mounts := []container.MountPoint{{Name: "db"}}
+		mounts := []container.MountPoint{{Name: "db", RW: true}}
 		server := httptest.NewServer(NewTracker(&fakeEngine{
 			volumes: []*volume.Volume{local("db", dir), unmounted},
 			containers: []container.Summary{
