@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -58,15 +59,16 @@ func TestRebalanceStopsWaiting(t *testing.T) {
 
 func TestAMoveKnowsItsTask(t *testing.T) {
 	m := api.ReplicaMove{Replica: "web.12", ServiceID: "s"}
-	task := swarm.Task{ServiceID: "s", Slot: 12, DesiredState: swarm.TaskStateRunning}
-	if createdBy(m, task) {
+	task := swarm.Task{ID: "t", ServiceID: "s", Slot: 12, Meta: swarm.Meta{CreatedAt: time.Unix(1, 0)}}
+	isFound := func() bool { return movedTask(m, []swarm.Task{task}).ID == task.ID }
+	if isFound() {
 		t.Error("an ordinary replacement counts as moved")
 	}
 	task.Labels = map[string]string{cluster.LabelMovedTo: "n2"}
-	if !createdBy(m, task) {
+	if !isFound() {
 		t.Error("the moved task does not count")
 	}
-	if task.Slot = 2; createdBy(m, task) {
+	if task.Slot = 2; isFound() {
 		t.Error("the task of another replica counts")
 	}
 }

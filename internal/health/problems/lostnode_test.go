@@ -41,7 +41,7 @@ func TestAdviceForADeadNodeNamesItsVolumes(t *testing.T) {
 	}
 	expect("no standby copy")
 	expect("recover from a backup with 'miniswarm volume import data NODE --from-backup FILE --key-file KEY'; " +
-		"to start without")
+		"to give up the data")
 	standby := cluster.SpareCopy{From: nodes[0].ID, Node: nodes[1].ID, Taken: w.Now()}
 	step(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Copies: []cluster.SpareCopy{standby}})))
 	expect("volume move --from-copy data node2")
