@@ -3,9 +3,11 @@ package docker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/mount"
 
 	"github.com/miniswarm/miniswarm/cluster"
 )
@@ -27,4 +29,19 @@ func (l *launch) checkExternalVolumes(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// withoutNewExternalVolumes returns the container to create, which fails if an external volume has been removed since
+// the check. The engine ignores driver options for a volume that exists, and creates none with an unknown option.
+func (l *launch) withoutNewExternalVolumes() *Container {
+	names, want := strings.Split(l.task.Labels[cluster.LabelExternalVolumes], ","), *l.want
+	want.Host.Mounts = slices.Clone(want.Host.Mounts)
+	for i, m := range want.Host.Mounts {
+		if m.Source != "" && m.VolumeOptions != nil && slices.Contains(names, m.Source) {
+			o := *m.VolumeOptions
+			o.DriverConfig = &mount.Driver{Options: map[string]string{"an-external-volume-must-exist": ""}}
+			want.Host.Mounts[i].VolumeOptions = &o
+		}
+	}
+	return &want
 }

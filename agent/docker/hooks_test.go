@@ -23,6 +23,7 @@ var errRefused = errors.New("refused by the test")
 type callLog struct {
 	*fake.Engine
 	calls  []string
+	wanted *docker.Container
 	failAt int
 }
 
@@ -64,6 +65,7 @@ func (l *callLog) Inspect(ctx context.Context, id string) (container.InspectResp
 }
 
 func (l *callLog) Create(ctx context.Context, want *docker.Container) (string, error) {
+	l.wanted = want
 	if err := l.add("create"); err != nil {
 		return "", err
 	}
@@ -139,4 +141,16 @@ func TestDataChangesOnlyAfterItsChecks(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestEngineCannotCreateAnExternalVolume(t *testing.T) {
+	withBench(t, func(b *bench) {
+		l := &callLog{Engine: b.e, failAt: -1}
+		b.must(b.controllerWithData(l).Prepare(b.Context()))
+		for _, m := range l.wanted.Host.Mounts {
+			if hasUnknownOption := m.VolumeOptions.DriverConfig != nil; hasUnknownOption != (m.Source == "data") {
+				t.Errorf("volume %s has the options %+v", m.Source, m.VolumeOptions)
+			}
+		}
+	})
 }

@@ -92,7 +92,7 @@ func (l *launch) beforeCreate(ctx context.Context) error {
 }
 
 func (l *launch) createContainer(ctx context.Context) error {
-	return l.explainMissingFiles(l.createWithHosts(ctx, l.want, l.node))
+	return l.explainMissingFiles(l.createWithHosts(ctx, l.withoutNewExternalVolumes(), l.node))
 }
 
 // networksOf returns the networks that the engine needs for a task, without predefined ones.

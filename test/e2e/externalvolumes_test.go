@@ -67,7 +67,10 @@ func TestExternalVolumes(t *testing.T) {
 	t.Run("node that loses the volume", func(t *testing.T) {
 		c.runScript(t, "vm2", createShared+"media")
 		c.exits(t, 0, deploy("blog", "media", ""))
-		c.runScript(t, "vm2", "docker rm -f $(docker ps -aqf volume=media); docker volume rm media")
+		c.exits(t, 0, "service scale blog_db=0")
+		c.runScript(t, "vm2", "until docker volume rm media; do "+
+			"docker ps -aqf volume=media -f status=exited | xargs -r docker rm || true; done")
+		c.exits(t, 0, "service scale --detach blog_db=1")
 		c.waitForOutput(t, "vm1", "service ps --no-trunc blog_db", "the external volume media does not exist on")
 		c.runScript(t, "vm1", createShared+"media")
 		runsOn(t, "blog_db", 1, "vm1")

@@ -86,7 +86,7 @@ func (s *mountStack) checkRecovery(t *testing.T) {
 	after := s.awaitDecisions(t, "vm1", before)
 	for _, c := range s.cells {
 		want := c.usage.replicas
-		if sharesDirectory := c.kind.name == "one-node-dir"; c.waits() && !sharesDirectory {
+		if sharesData := c.kind.name == "one-node-dir" || c.kind.name == "external-volume"; c.waits() && !sharesData {
 			want = 1 // a machine holds one volume of each name, so the other replica waits
 		}
 		for _, service := range c.services() {
