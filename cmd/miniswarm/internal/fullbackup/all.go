@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -66,7 +67,9 @@ func All(ctx context.Context, cl client.APIClient, o Options) (Result, error) {
 	r := newRun(cl, o)
 	counted := &counter{w: dest}
 	if err = r.write(ctx, counted); err == nil {
-		r.result.Where, err = dest.keep(r.result.Err() == nil)
+		if r.result.Where, err = dest.keep(r.result.Err() == nil); err != nil {
+			err = errors.Join(r.result.Err(), err) // an earlier incomplete backup must not hide the cause
+		}
 	}
 	if err != nil && ctx.Err() != nil {
 		return Result{}, ctx.Err()
