@@ -45,10 +45,10 @@ func TestBackupSaysWhatItLacks(t *testing.T) {
 		expect(host, `cd /proc/$(docker inspect -f {{.State.Pid}} $(docker ps -qf name=db))/root
 			mkdir -p mnt/wal; echo rows >implicit/file; echo rows >mnt/wal/file`)
 	}
+	expect(a, old+" backup --all --key-file key old; $C old", "can be restored")
 	expect(a, "$B --to-command 'cat >lacking; touch retention' || echo exit $?; test ! -e retention",
 		"exit 1", "/implicit in service db", "/host in service db", "/mnt/wal in service db")
 	expect(a, "$M service update -q --backup-exclude /implicit,/host,/mnt/wal db")
-	expect(a, old+" backup --all --key-file key old; $C old", "can be restored")
 
 	// The leader loses power when one member is saved, and the program has stalled within the other.
 	ended := make(chan error, 1)
