@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 	volumetypes "github.com/docker/docker/api/types/volume"
@@ -181,21 +182,28 @@ func (h *Host) checkUnshared(ctx context.Context, v volume) error {
 				"'miniswarm volume rm', which keeps its files", v.host, other.Options["device"], other.Name)
 		}
 	}
-	containers, err := h.engine.AllContainers(ctx)
+	containers, err := h.containers(ctx)
 	if err != nil {
 		return err
 	}
 	for _, c := range containers {
-		// "docker compose stop" leaves such containers. The user's files are kept, so those lose nothing.
-		isRetired := v.host.IsUsers() && c.State == container.StateExited && c.Labels[engineclient.LabelTaskID] == ""
-		if isRetired || slices.Contains(v.host.Services, c.Labels[engineclient.LabelServiceName]) {
+		i := slices.IndexFunc(c.Mounts, func(m container.MountPoint) bool {
+			return m.Type == mount.TypeBind && v.hasPath(resolved(m.Source))
+		})
+		if i < 0 || slices.Contains(v.host.Services, c.Labels[engineclient.LabelServiceName]) {
 			continue
 		}
-		for _, m := range c.Mounts {
-			if m.Type == mount.TypeBind && v.hasPath(resolved(m.Source)) {
-				return volumecopy.Refuse(volumecopy.InUse, "container %.12s also mounts %s; remove that container or "+
-					"its service first", c.ID, m.Source)
-			}
+		have, err := h.engine.Inspect(ctx, c.ID)
+		if cerrdefs.IsNotFound(err) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		// "docker compose stop" leaves such containers. The user's files are kept, so those lose nothing.
+		isRetired := have.State.Status == container.StateExited && c.Labels[engineclient.LabelTaskID] == ""
+		if !isRetired || !v.host.IsUsers() {
+			return volumecopy.Refuse(volumecopy.InUse, "container %.12s also mounts %s; remove that container or "+
+				"its service first", c.ID, c.Mounts[i].Source)
 		}
 	}
 	at, err := mountBelow(dir)
