@@ -33,16 +33,17 @@ func (s *session) adoptVolumeHistory(ctx context.Context, h *protocol.Hello) err
 
 // sentVolumeHistory is the history that a node was sent, and the state that it came from.
 type sentVolumeHistory struct {
-	history       *protocol.VolumeHistory
-	volumes, node uint64
+	history *protocol.VolumeHistory
+	indexes [3]uint64
 }
 
 // difference returns a node's history, or nil if it has been sent it.
 func (s *sentVolumeHistory) difference(snap *cluster.Snapshot, n *cluster.Node) *protocol.VolumeHistory {
-	if s.volumes == snap.Modified(cluster.KindVolume) && s.node == n.Version.Index {
+	indexes := [3]uint64{snap.Modified(cluster.KindVolume), snap.Modified(cluster.KindCluster), n.Version.Index}
+	if s.indexes == indexes {
 		return nil
 	}
-	s.volumes, s.node = snap.Modified(cluster.KindVolume), n.Version.Index
+	s.indexes = indexes
 	h := new(volumehistory.Of(snap, n))
 	if reflect.DeepEqual(h, s.history) {
 		return nil

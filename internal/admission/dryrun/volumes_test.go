@@ -155,7 +155,11 @@ func TestScalingIsRefusedOnlyIfItSplitsTheDataOfOneReplica(t *testing.T) {
 		"empty":                      {before: func(dataWorld) {}, isEmpty: true},
 		"from 0":                     {before: func(w dataWorld) { w.deploy(replicas(0)) }, refused: true},
 		"an unused volume elsewhere": {before: func(w dataWorld) { w.hasData("node3", 1024) }, refused: true},
-		"created with two":           {before: func(w dataWorld) { w.removeDB(); w.deploy(replicas(2)) }},
+		"in two steps": {
+			before:  func(w dataWorld) { w.deploy(replicas(2), constrain("node.hostname==node2")); w.deploy(replicas(2)) },
+			refused: true,
+		},
+		"created with two": {before: func(w dataWorld) { w.removeDB(); w.deploy(replicas(2)) }},
 		"created with two, and scaled down": {
 			before: func(w dataWorld) { w.removeDB(); w.deploy(replicas(2)); w.deploy(replicas(1)) },
 		},
@@ -204,6 +208,24 @@ func TestReadersRunWhereverTheDataSetIs(t *testing.T) {
 		if slices.Sort(nodes); strings.Join(slices.Compact(nodes), " ") != tc.want {
 			t.Errorf("%s: the readers are on %v, want %s", name, nodes, tc.want)
 		}
+	}
+}
+
+func TestADataSetTakesNoReplicaFromWhatItWrites(t *testing.T) {
+	both := func(s *swarm.ServiceSpec) {
+		c := s.TaskTemplate.ContainerSpec
+		c.Mounts[0].ReadOnly = true
+		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: "own", Target: "/own"})
+	}
+	w := newDataWorld(t)
+	w.removeDB()
+	w.hasData("node2", 1024)
+	if text := w.deploy(both, replicas(3)); !strings.Contains(text, "on node1") || !strings.Contains(text, "on node3") {
+		t.Errorf("the replicas share the volume that they write:\n%s", text)
+	}
+	force := func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }
+	if text := w.deploy(both, replicas(3), force); strings.Contains(text, "wait") {
+		t.Errorf("a replica does not return to its node:\n%s", text)
 	}
 }
 
@@ -334,6 +356,15 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 		"forced after the removal": {
 			func(w dataWorld) string { w.changeNode2(nil); return w.deploy(force) },
 			"db.1 will not start: its volume data was on node|!start  ",
+		},
+		"a name that depends on the removed node": {
+			func(w dataWorld) string {
+				w.deploy(constrain("node.hostname==node2"), func(s *swarm.ServiceSpec) {
+					s.TaskTemplate.ContainerSpec.Mounts[0].Source = "data-{{.Node.Hostname}}"
+				})
+				return w.changeNode2(nil)
+			},
+			"must wait|--stay-with-volumes=false db",
 		},
 		"a job is forced after the removal": {
 			func(w dataWorld) string {

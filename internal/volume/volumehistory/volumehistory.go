@@ -10,6 +10,9 @@ package volumehistory
 
 import (
 	"cmp"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
 	"maps"
 	"slices"
 	"time"
@@ -21,15 +24,23 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// maxEarlier is how many of its ids a machine remembers.
-const maxEarlier = 16
+// maxNodes is how many of its ids a machine remembers.
+const maxNodes = 16
+
+// proofOf is derived from a secret that workers lack, so that none can claim another's volumes, and with them its
+// replicas and their secrets.
+func proofOf(c *cluster.Cluster, nodeID string) protocol.NodeProof {
+	mac := hmac.New(sha256.New, []byte(c.JoinTokens.Manager))
+	mac.Write([]byte("volume history of " + nodeID))
+	return protocol.NodeProof{ID: nodeID, Proof: hex.EncodeToString(mac.Sum(nil))}
+}
 
 // Of returns the history that the cluster has of a node.
 func Of(snap *cluster.Snapshot, n *cluster.Node) protocol.VolumeHistory {
 	c := cmp.Or(snap.Cluster(), &cluster.Cluster{})
 	h := protocol.VolumeHistory{
-		ClusterID: c.ID, Epoch: c.Epoch, NodeID: n.ID, Hostname: n.Description.Hostname,
-		Moved: map[string]protocol.VolumeMove{},
+		ClusterID: c.ID, Epoch: c.Epoch, Hostname: n.Description.Hostname,
+		Nodes: []protocol.NodeProof{proofOf(c, n.ID)}, Moved: map[string]protocol.VolumeMove{},
 	}
 	for v := range snap.Volumes() {
 		if o := outdatedOn(v, n.ID); o != nil {
@@ -45,9 +56,10 @@ func Merge(stored, sent protocol.VolumeHistory) protocol.VolumeHistory {
 	if stored.ClusterID != sent.ClusterID {
 		return sent
 	}
-	if sent.Earlier = stored.Earlier; stored.NodeID != sent.NodeID {
-		sent.Earlier = slices.Concat([]string{stored.NodeID}, stored.Earlier[:min(len(stored.Earlier), maxEarlier-1)])
-	}
+	sent.Nodes = slices.CompactFunc(slices.Concat(sent.Nodes, stored.Nodes), func(a, b protocol.NodeProof) bool {
+		return a.ID == b.ID
+	})
+	sent.Nodes = sent.Nodes[:min(len(sent.Nodes), maxNodes)]
 	moved := maps.Collect(maps.All(sent.Moved))
 	newestFirst := func(a, b string) int { return stored.Moved[b].Since.Compare(stored.Moved[a].Since) }
 	for _, name := range slices.SortedFunc(maps.Keys(stored.Moved), newestFirst) {
@@ -65,35 +77,32 @@ func Merge(stored, sent protocol.VolumeHistory) protocol.VolumeHistory {
 // description and the data address of its hello. It may be repeated.
 func Adopt(snap *cluster.Snapshot, n *cluster.Node, h protocol.VolumeHistory, now time.Time) []cluster.Change {
 	c := snap.Cluster()
-	if c == nil || h.ClusterID != c.ID || h.NodeID == n.ID && h.Epoch == c.Epoch {
+	if c == nil || h.ClusterID != c.ID || len(h.Nodes) == 0 {
 		return nil
 	}
 	a := adoption{snap: snap, node: n, volumes: map[string]*cluster.Volume{}}
-	if i := slices.IndexFunc(h.Earlier, a.isKnown); i >= 0 && h.Epoch != c.Epoch && !a.isKnown(h.NodeID) {
-		h.NodeID = h.Earlier[i] // the backup is older than the machine's last join
+	was, isRecovered := h.Nodes[0], h.Epoch < c.Epoch
+	if isRecovered { // the backup may be older than the machine's last join
+		was = h.Nodes[max(0, slices.IndexFunc(h.Nodes[:min(len(h.Nodes), maxNodes)], a.isKnown))]
 	}
 	// A clone of a machine has its history too, but not its later writes.
-	former := snap.Node(h.NodeID)
+	former := snap.Node(was.ID)
 	hasEnded := former == nil || former.Status.State != swarm.NodeStateReady || former.DataAddr == n.DataAddr
-	isSameMachine := h.NodeID == n.ID || h.Hostname == n.Description.Hostname && hasEnded
-	if h.Epoch != c.Epoch {
+	isProven := hmac.Equal([]byte(was.Proof), []byte(proofOf(c, was.ID).Proof))
+	isSuccessor := was.ID != n.ID && isProven && hasEnded && h.Hostname == n.Description.Hostname
+	if isRecovered {
 		from := n.ID
-		if isSameMachine {
-			from = h.NodeID
+		if isSuccessor {
+			from = was.ID
 		}
 		for name, m := range h.Moved {
 			a.recordMove(name, from, m)
 		}
 	}
-	if h.NodeID == n.ID {
+	if a.keepOutdated(was.ID); !isSuccessor {
 		return a.changes()
 	}
-	a.keepOutdated(h.NodeID)
-	if !isSameMachine {
-		return a.changes()
-	}
-	a.inherit(h.NodeID, now)
-	if former == nil {
+	if a.inherit(was.ID, now); former == nil {
 		return a.changes()
 	}
 	rest := slices.DeleteFunc(former.Volumes(), func(v cluster.NodeVolume) bool { return a.has(v.Name) })
@@ -182,7 +191,8 @@ func (a *adoption) inherit(former string, now time.Time) {
 }
 
 // isKnown reports whether the cluster has a node, or expects data on it.
-func (a *adoption) isKnown(node string) bool {
+func (a *adoption) isKnown(n protocol.NodeProof) bool {
+	node := n.ID
 	for v := range a.snap.Volumes() {
 		if v.OutdatedOn(node) || slices.Contains(v.Originals(), node) {
 			return true

@@ -25,6 +25,19 @@ func node(id, hostname string, state swarm.NodeState, volumes ...string) *cluste
 	return n
 }
 
+func proofs(ids ...string) (nodes []protocol.NodeProof) {
+	for _, id := range ids {
+		nodes = append(nodes, proofOf(&cluster.Cluster{}, id))
+	}
+	return nodes
+}
+
+func TestAProofNeedsTheManagersToken(t *testing.T) {
+	if c := (&cluster.Cluster{JoinTokens: swarm.JoinTokens{Manager: "secret"}}); proofOf(c, "a") == proofs("a")[0] {
+		t.Error("a worker can compute the proof")
+	}
+}
+
 // Each case has a cluster in which a replica expects the volume db on node a, and a machine that presents a history.
 func TestAdopt(t *testing.T) {
 	const down, ready = swarm.NodeStateDown, swarm.NodeStateReady
@@ -60,13 +73,19 @@ func TestAdopt(t *testing.T) {
 			record: outdated("b", "a", now.Add(-time.Hour)), machine: same, history: history{Moved: moved}, want: "b a",
 		},
 		"joined again":            {a: down, machine: joined, history: history{Epoch: 2}, want: "new a"},
-		"joined after the backup": {a: down, machine: joined, history: history{NodeID: "x", Earlier: []string{"a"}}, want: "new a"},
+		"joined after the backup": {a: down, machine: joined, history: history{Nodes: proofs("x", "a")}, want: "new a"},
 		"joined with a lost move": {a: down, machine: joined, history: history{Moved: moved}, want: "b a new"},
 		"joined with a move that was undone": {
 			a: down, machine: joined, history: history{Epoch: 2, Moved: moved}, want: "new a",
 		},
 		"joined with an old copy": {
 			a: down, record: outdated("a", "b", now), machine: renamed, history: history{Epoch: 2}, want: "b a new",
+		},
+		"another node's id": {
+			a: down, machine: joined, history: history{Epoch: 2, Nodes: []protocol.NodeProof{{ID: "a"}}}, want: "a",
+		},
+		"another node's id, with a move": {
+			a: down, machine: joined, history: history{Moved: moved, Nodes: []protocol.NodeProof{{ID: "a"}}}, want: "a new",
 		},
 		"joined without the volume":    {a: down, machine: node("new", "vm1", ready), history: history{Epoch: 2}, want: "a"},
 		"a clone beside its original":  {machine: joined, history: history{Epoch: 2}, want: "a"},
@@ -84,7 +103,9 @@ func TestAdopt(t *testing.T) {
 			state.Restore(tc.record)
 		}
 		h := tc.history
-		h.ClusterID, h.NodeID, h.Hostname = cmp.Or(h.ClusterID, c.ID), cmp.Or(h.NodeID, "a"), "vm1"
+		if h.ClusterID, h.Hostname = cmp.Or(h.ClusterID, c.ID), "vm1"; h.Nodes == nil {
+			h.Nodes = proofs("a")
+		}
 		for range 2 { // a hello may be repeated
 			txn := &cluster.Txn{Time: now, Changes: Adopt(state.Snapshot(), tc.machine, h, now)}
 			if _, err := state.Apply(txn, state.Index()+1); err != nil {
@@ -108,7 +129,7 @@ func TestAMachineThatJoinsAgainKeepsItsStandbyCopies(t *testing.T) {
 	state.Restore(c)
 	state.Restore(&cluster.Volume{Name: "db", Copies: []cluster.SpareCopy{{From: "a", Node: "b"}}})
 	state.Restore(&cluster.Volume{Name: "web", Copies: []cluster.SpareCopy{{From: "b", Node: "a"}}})
-	h := protocol.VolumeHistory{ClusterID: c.ID, NodeID: "a", Hostname: "vm1"}
+	h := protocol.VolumeHistory{ClusterID: c.ID, Nodes: proofs("a"), Hostname: "vm1"}
 	changes := Adopt(state.Snapshot(), node("new", "vm1", swarm.NodeStateReady, "db"), h, now)
 	if _, err := state.Apply(&cluster.Txn{Time: now, Changes: changes}, 1); err != nil {
 		t.Fatal(err)
@@ -120,16 +141,17 @@ func TestAMachineThatJoinsAgainKeepsItsStandbyCopies(t *testing.T) {
 }
 
 func TestMergeKeepsWhatTheClusterHasForgotten(t *testing.T) {
-	stored := protocol.VolumeHistory{ClusterID: "c", NodeID: "a", Moved: map[string]protocol.VolumeMove{
+	stored := protocol.VolumeHistory{ClusterID: "c", Nodes: proofs("a"), Moved: map[string]protocol.VolumeMove{
 		"deleted": {To: "b"}, "db": {To: "b"},
 	}}
-	sent := protocol.VolumeHistory{ClusterID: "c", NodeID: "new", Moved: map[string]protocol.VolumeMove{"db": {To: "c"}}}
+	sent := protocol.VolumeHistory{ClusterID: "c", Nodes: proofs("new"), Moved: map[string]protocol.VolumeMove{"db": {To: "c"}}}
 	got := Merge(stored, sent)
-	if !got.Moved["deleted"].Released || got.Moved["db"] != sent.Moved["db"] || !slices.Equal(got.Earlier, []string{"a"}) {
+	if !got.Moved["deleted"].Released || got.Moved["db"] != sent.Moved["db"] ||
+		!slices.Equal(got.Nodes, proofs("new", "a")) {
 		t.Errorf("got %+v", got)
 	}
 	sent.ClusterID = "other"
-	if got := Merge(stored, sent); len(got.Moved) != 1 || got.Earlier != nil {
+	if got := Merge(stored, sent); len(got.Moved) != 1 || len(got.Nodes) != 1 {
 		t.Errorf("in another cluster, got %+v", got)
 	}
 }

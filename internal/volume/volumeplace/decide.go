@@ -172,12 +172,8 @@ func (d *decision) withData() Destination {
 	for _, vol := range d.volumes {
 		sole := vol.ofSlot || !severalReplicas(d.service)
 		own = own || sole
-		nodes := d.copiesOf(vol)
-		moving := slices.ContainsFunc(nodes, d.snap.Volume(vol.name).Held)
-		if len(nodes) == 0 {
-			nodes, moving = d.nodesFor(vol.name, sole)
-			onlyReads = onlyReads && (len(nodes) == 0 || d.isOnlyRead(vol))
-		}
+		nodes, moving := d.nodesFor(vol.name, sole)
+		onlyReads = onlyReads && (len(nodes) == 0 || d.isOnlyRead(vol))
 		if moving {
 			return whileMoving(vol.name)
 		}
@@ -225,6 +221,9 @@ func (d *decision) withData() Destination {
 // name, only its home counts.
 func (d *decision) nodesFor(name string, sole bool) (nodes []string, moving bool) {
 	v := d.snap.Volume(name)
+	if copies := d.copiesOf(name); len(copies) > 0 {
+		return copies, slices.ContainsFunc(copies, v.Held)
+	}
 	if d.home != "" && !d.job {
 		home := v.Follow(d.home)
 		n := d.snap.Node(home)

@@ -84,7 +84,7 @@ func GiveUp(snap *cluster.Snapshot, p Place) (changes []cluster.Change) {
 // Lost returns the volumes on removed nodes that replicas wait for, or would wait for at their next start.
 func Lost(snap *cluster.Snapshot) (places []Place) {
 	for s := range snap.Services() {
-		if !Stays(s) && !replicadata.Waits(snap, s) {
+		if !mayHaveLostData(snap, s) || !Stays(s) && !replicadata.Waits(snap, s) {
 			continue
 		}
 		nums := slots(snap, s)
@@ -116,6 +116,16 @@ func Lost(snap *cluster.Snapshot) (places []Place) {
 		}
 	}
 	return places
+}
+
+// mayHaveLostData is a quick test that most services fail.
+func mayHaveLostData(snap *cluster.Snapshot, s *cluster.Service) bool {
+	for t := range snap.TasksOfService(s.ID) {
+		if HasVolumes(t) && snap.Node(Home(t)) == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // GiveUpCommand returns the command that lets a replica start without the data of a place.

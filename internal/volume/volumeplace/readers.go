@@ -49,18 +49,18 @@ func (d *decision) isOnlyRead(vol volume) bool {
 	return true
 }
 
-// copiesOf returns the nodes that have a data set, nil if the volume is none. A reader may have left an empty volume on
-// other nodes. One that is not measured yet counts unless a task has used it, because it may just have been imported.
-func (d *decision) copiesOf(vol volume) []string {
-	if !d.isOnlyRead(vol) {
+// copiesOf returns the nodes that have a data set, nil unless all volumes of the task are data sets: it stays with one
+// that it writes. A volume that is not measured yet may just have been imported, so it counts unless a task has used it.
+func (d *decision) copiesOf(name string) []string {
+	if slices.ContainsFunc(d.volumes, func(vol volume) bool { return !d.isOnlyRead(vol) }) {
 		return nil
 	}
-	return slices.DeleteFunc(d.holders(d.snap, vol.name), func(id string) bool {
-		n, u := d.snap.Node(id), d.uses[vol.name][id]
+	return slices.DeleteFunc(d.holders(d.snap, name), func(id string) bool {
+		n, u := d.snap.Node(id), d.uses[name][id]
 		if n == nil || u == nil || !u.reported {
 			return true
 		}
-		v, _ := n.Volume(vol.name)
+		v, _ := n.Volume(name)
 		return v.Size == 0 || v.Size == cluster.UnknownSize && u.ended > 0
 	})
 }
@@ -68,7 +68,12 @@ func (d *decision) copiesOf(vol volume) []string {
 // anyOf returns the destination for a task that may run on each of several nodes.
 func (d *decision) anyOf(name string, nodes []string) Destination {
 	usable := slices.DeleteFunc(slices.Clone(nodes), func(id string) bool {
-		return !takesTasks(d.snap.Node(id)) || !meets(d.snap.Node(id), d.constraints)
+		n := d.snap.Node(id)
+		if !takesTasks(n) || !meets(n, d.constraints) {
+			return true
+		}
+		v, has := n.Volume(name)
+		return has && v.Size == 0
 	})
 	if len(usable) == 0 {
 		return d.on(Place{name, nodes[0]})

@@ -112,6 +112,9 @@ func (d *decision) howToMeet(n *cluster.Node) string {
 
 // howToGiveUp says how a replica starts once the place's node is removed, and with what.
 func (ix *Index) howToGiveUp(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
+	if strings.Contains(p.Volume, "{{") { // the name depends on the node, so no command can name it
+		return "to start on another node, run 'miniswarm service update --stay-with-volumes=false " + s.Spec.Name + "'"
+	}
 	others, command := ix.alternatives(snap, s, p), giveUpCommand(shortID(p.Node), p.Volume)
 	if len(others) == 0 {
 		return "to give up the data, run " + command

@@ -22,13 +22,13 @@ func Split(snap *cluster.Snapshot, old, s *cluster.Service, isEmpty func(Place) 
 		return why
 	}
 	ix := IndexOf(snap)
-	d := decision{Index: ix, snap: snap, service: s}
+	d := decision{Index: ix, snap: snap, service: s, volumes: volumesOf(Sample(s, 1), nil)}
 	for _, name := range commonVolumes(s) {
 		nodes := ix.holders(snap, name)
-		if home := Next(snap, old, SingleSlot(snap, old)).Labels[cluster.LabelVolumeNode]; hadOne(snap, old) && home != "" {
+		if home := Next(snap, old, SingleSlot(snap, old)).Labels[cluster.LabelVolumeNode]; hadOneVolume(snap, old) && home != "" {
 			nodes = []string{snap.Volume(name).Follow(home)} // what other nodes have under the name is not its data
 		}
-		if len(nodes) != 1 || d.copiesOf(volume{name: name}) != nil {
+		if len(nodes) != 1 || len(d.copiesOf(name)) > 0 {
 			continue
 		}
 		p := Place{name, nodes[0]}
@@ -44,7 +44,7 @@ func Split(snap *cluster.Snapshot, old, s *cluster.Service, isEmpty func(Place) 
 }
 
 // outgrowsItsVolumes reports whether a service gets more replicas, although nobody has said that they are to have
-// separate data. A service that was created with several replicas is meant so, unless it has a domain.
+// separate data. One whose replicas are on several nodes already is meant so, unless it has a domain.
 func outgrowsItsVolumes(snap *cluster.Snapshot, old, s *cluster.Service) bool {
 	if old == nil || settings.Replicas(&s.Spec) <= settings.Replicas(&old.Spec) || !Stays(s) || !severalReplicas(s) {
 		return false
@@ -52,12 +52,12 @@ func outgrowsItsVolumes(snap *cluster.Snapshot, old, s *cluster.Service) bool {
 	if p := s.Spec.TaskTemplate.Placement; p != nil && p.MaxReplicas > 0 {
 		return false
 	}
-	return hadOne(snap, old) || cluster.HasDomain(s.Spec.Labels)
+	return hadOneVolume(snap, old) || cluster.HasDomain(s.Spec.Labels)
 }
 
-// hadOne reports whether a service has at most one replica, and all its replicas have had their volumes on one node.
+// hadOneVolume reports whether all replicas of a service have had their volumes on one node.
 // The slots that a service is scaled down from remember their nodes.
-func hadOne(snap *cluster.Snapshot, s *cluster.Service) bool {
+func hadOneVolume(snap *cluster.Snapshot, s *cluster.Service) bool {
 	var nodes []string
 	for t := range snap.TasksOfService(s.ID) {
 		if names := Names(t, nil); len(names) > 0 && Home(t) != "" &&
@@ -65,7 +65,7 @@ func hadOne(snap *cluster.Snapshot, s *cluster.Service) bool {
 			nodes = append(nodes, snap.Volume(names[0]).Follow(Home(t)))
 		}
 	}
-	return settings.Replicas(&s.Spec) <= 1 && len(slices.Compact(nodes)) == 1
+	return len(slices.Compact(nodes)) == 1
 }
 
 // stopsWaiting returns why a service cannot have more replicas while its only one waits for replica volumes: as one of
