@@ -160,3 +160,23 @@ func TestReplicaLeavesANodeWithoutItsExternalVolumeUnlessItHasDataThere(t *testi
 		}
 	}
 }
+
+func TestScalingSharesAnExternalVolumeThatOtherNodesLack(t *testing.T) {
+	for holders, splits := range map[string]bool{"node2": false, "node2 node3": true} {
+		w := newWorld(t)
+		w.reportNFS("node2")
+		w.write(parse("web external=nfs replicas=1"))
+		w.expect("web:2")
+		w.reportNFS(holders)
+		old := w.Snapshot().ServiceNamed("web")
+		scaled := *old
+		scaled.Spec = parse("web external=nfs replicas=3")
+		if why := volumeplace.Split(w.Snapshot(), old, &scaled, nil); (why != "") != splits {
+			t.Errorf("with the volume on %s: %q", holders, why)
+		}
+		if !splits {
+			w.write(scaled.Spec)
+			w.expect("web:222")
+		}
+	}
+}

@@ -142,6 +142,15 @@ func lacksOnlyRemoteData(snap *cluster.Snapshot, s *cluster.Service, t *cluster.
 		!slices.ContainsFunc(t.Spec.ContainerSpec.Mounts, HasNameTemplate)
 }
 
+// lacksExternalData reports whether all volumes that a service's replicas have in common are external, and a node lacks
+// one. No replica can then start there without the others' data.
+func lacksExternalData(snap *cluster.Snapshot, s *cluster.Service, n *cluster.Node) bool {
+	external := bindsource.NeededVolumes(snap, s, &s.Spec.TaskTemplate)
+	missing, _ := missingOn(snap, s, n, external)
+	isOwn := func(name string) bool { return !slices.Contains(external, name) }
+	return len(missing) > 0 && !slices.ContainsFunc(commonVolumes(s), isOwn)
+}
+
 // onlyOn returns a service's paths that only this node is known to have: either those that can move, or the others.
 func onlyOn(snap *cluster.Snapshot, s *cluster.Service, node string, movable bool) []string {
 	paths := slices.DeleteFunc(bindsource.Needed(snap, s, &s.Spec.TaskTemplate), func(path string) bool {

@@ -105,6 +105,9 @@ func mayRunElsewhere(snap *cluster.Snapshot, s *cluster.Service, id string) bool
 	constraints, home := parsed(&s.Spec.TaskTemplate), snap.Node(id)
 	startsAtOnce := takesTasks(home) && meets(home, constraints)
 	for n := range snap.Nodes() {
+		if lacksExternalData(snap, s, n) {
+			continue
+		}
 		if n.ID != id && meets(n, constraints) && (n.Spec.Availability != swarm.NodeAvailabilityDrain || !startsAtOnce) {
 			return true
 		}
