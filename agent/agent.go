@@ -274,7 +274,9 @@ func New(cfg Config) (*Agent, error) {
 	a.blobs = blobfetch.New(cfg.Dial, a.imageSources)
 	a.pulling = newPullJournal(cfg)
 	a.pulled = newImageCleaner(cfg, a.pulling, a.blobs)
-	a.project = newProjectStore(cfg, a.blobs)
+	if a.project = newProjectStore(cfg, a.blobs); a.inventory != nil {
+		a.inventory.HasOnlySeed = a.project.HasOnlySeed
+	}
 	secrets := newSecretStore()
 	runtime := a.newRuntime(secrets)
 	runtime.Hosts = docker.NewFiles(filepath.Join(cfg.StateDir, "hosts"), nil)

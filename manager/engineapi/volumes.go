@@ -27,6 +27,8 @@ const (
 	// stoppingLimit is how long the removal of a volume waits for replicas that stop, as they do after 'stack rm'.
 	stoppingLimit = 30 * time.Second
 	removalPoll   = 100 * time.Millisecond
+	// compareLimit is how long a node may compare a volume with the project's files.
+	compareLimit = 10 * time.Second
 )
 
 // listVolumes responds with the volumes of all nodes.
@@ -51,13 +53,16 @@ func listVolumes(c Manager, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, list)
 }
 
-// asksIfEmpty returns a function that asks a node whether a volume is empty now. Without a response, it is not.
+// asksIfEmpty returns a function that asks a node whether a volume has only what a new one would have. Without a
+// response, it has more.
 func asksIfEmpty(ctx context.Context, c Manager) func(volumeplace.Place) bool {
 	return func(p volumeplace.Place) bool {
-		ctx, cancel := context.WithTimeout(ctx, volumereport.AskLimit)
+		ctx, cancel := context.WithTimeout(ctx, compareLimit)
 		defer cancel()
-		a, err := volumereport.Ask(ctx, c.Dial, p.Node, volumereport.Query{Names: []string{p.Volume}, Measure: true})
-		return err == nil && !slices.ContainsFunc(a.Volumes, func(v volumereport.Volume) bool { return !v.Exact || v.Size > 0 })
+		q := volumereport.Query{Names: []string{p.Volume}, Measure: true, Compare: true}
+		hasData := func(v volumereport.Volume) bool { return !v.OnlySeed && (!v.Exact || v.Size > 0) }
+		a, err := volumereport.Ask(ctx, c.Dial, p.Node, q)
+		return err == nil && !slices.ContainsFunc(a.Volumes, hasData)
 	}
 }
 

@@ -23,9 +23,12 @@ func (x *decider) checkJournal(d *decision) {
 		how = "scale the service to 0, get what it has written with 'miniswarm volume export', put that file into a " +
 			"directory, and mount that"
 	}
+	where := path.Dir(d.Target) + ", or wherever"
+	if path.Dir(d.Target) == "/" {
+		where = "a path such as /data, where"
+	}
 	d.refuse("is mounted as a single database file, so a crash would lose the commits in the journal that SQLite keeps "+
-		"beside it; %s at %s, or wherever you configure the database; if no task writes to it, add :ro",
-		how, path.Dir(d.Target))
+		"beside it; %s at %s you configure the database; if no task writes to it, add :ro", how, where)
 }
 
 // isSQLite reports whether the file that a service gets is such a database, or is likely to become one.

@@ -3,6 +3,8 @@ package projectmounts
 import (
 	"context"
 	"errors"
+	"github.com/miniswarm/miniswarm/internal/base/filekind"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -26,6 +28,30 @@ func (s *Store) CheckEdit(ctx context.Context, name string, req api.EditRequest)
 		check.Obstacle = err.Error()
 	}
 	return check
+}
+
+// HasOnlySeed reports whether a volume has nothing that another node would not get from its seed, apart from caches.
+func (s *Store) HasOnlySeed(ctx context.Context, name string) bool {
+	err := s.withVolume(ctx, name, func(v volume.Volume) error {
+		if !isPlain(v) || seedsOf(v)[0] == "" {
+			return errNotPlain
+		}
+		e, err := s.openEdit(ctx, v)
+		if err != nil {
+			return err
+		}
+		defer e.data.Close()
+		if e.written == nil {
+			return nil
+		}
+		return fs.WalkDir(e.data.FS(), ".", func(path string, d fs.DirEntry, err error) error {
+			if err != nil || d.IsDir() || filekind.IsCache(path) {
+				return errors.Join(err, context.Cause(ctx))
+			}
+			return e.old.check(e.data, path, path)
+		})
+	})
+	return err == nil
 }
 
 // Obstacle is CheckEdit for leaders of 0.6. They do not describe the edit, so any write by a task is an obstacle.

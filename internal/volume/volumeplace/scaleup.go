@@ -35,7 +35,7 @@ func Split(snap *cluster.Snapshot, old, s *cluster.Service, isEmpty func(Place) 
 		if mayRunElsewhere(snap, s, p.Node) && ix.hasCopy(snap, p) && (isEmpty == nil || !isEmpty(p)) {
 			return fmt.Sprintf("replicas of %[1]s on other nodes would lack the data of volume %[2]s, which is only on %[3]s; "+
 				"to share it, keep them on that node with --constraint-add node.hostname==%[3]s; to give each replica a "+
-				"separate, empty volume, add --replicas-max-per-node 1; these flags of 'miniswarm service update' are "+
+				"separate volume, add --replicas-max-per-node 1; these flags of 'miniswarm service update' are "+
 				"constraints and max_replicas_per_node under deploy.placement in a Compose file",
 				s.Spec.Name, name, nodeName(snap, p.Node))
 		}
@@ -91,7 +91,9 @@ func furtherReplicas(snap *cluster.Snapshot, old, s *cluster.Service) []string {
 	if len(names) == 0 || !isNewSite && !outgrowsItsVolumes(snap, old, s) {
 		return nil
 	}
-	if !spreads(snap, s) || !slices.Contains(writtenBy(s), names[0]) {
+	isFilled := func(m mount.Mount) bool { id, _ := cluster.Seed(m); return m.Source == names[0] && id != "" }
+	isCode := old == nil && slices.ContainsFunc(s.Spec.TaskTemplate.ContainerSpec.Mounts, isFilled)
+	if !spreads(snap, s) || isCode || !slices.Contains(writtenBy(s), names[0]) {
 		return nil
 	}
 	return []string{fmt.Sprintf("each node has its own volume %s: replicas of %s on other nodes do not see the data "+
@@ -125,13 +127,10 @@ func spreads(snap *cluster.Snapshot, s *cluster.Service) bool {
 	return false
 }
 
-// commonVolumes returns the local volumes that all replicas mount by one name, without those that each node fills with
-// a project's files.
+// commonVolumes returns the local volumes that all replicas mount by one name.
 func commonVolumes(s *cluster.Service) (names []string) {
-	t := Sample(s, 1)
-	for _, v := range volumesOf(t, nil) {
-		isFilled := func(m mount.Mount) bool { id, _ := cluster.Seed(m); return m.Source == v.name && id != "" }
-		if !v.ofSlot && v.kind == named && !slices.ContainsFunc(t.Spec.ContainerSpec.Mounts, isFilled) {
+	for _, v := range volumesOf(Sample(s, 1), nil) {
+		if !v.ofSlot && v.kind == named {
 			names = append(names, v.name)
 		}
 	}

@@ -39,6 +39,8 @@ type Query struct {
 	Names []string
 	// Measure asks for exact sizes. Otherwise the response has the latest ones and costs the node little.
 	Measure bool
+	// Compare asks for [Volume.OnlySeed].
+	Compare bool
 	// Unnamed asks for anonymous volumes instead.
 	Unnamed bool
 }
@@ -61,6 +63,8 @@ type Volume struct {
 	Size  int64
 	Exact bool
 	Disk  Disk
+	// OnlySeed says that it has only a project's files, which every node can get.
+	OnlySeed bool `json:",omitempty"`
 	// Containers are the names of the containers that mount the volume and belong to no service.
 	Containers []string `json:",omitempty"`
 	// TaskContainers is the number of tasks' containers that mount the volume, running or not.
@@ -79,7 +83,9 @@ func (t *Tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	q := r.URL.Query()
-	a, err := t.respond(r.Context(), Query{Names: q["name"], Measure: q.Has("measure"), Unnamed: q.Has("unnamed")})
+	a, err := t.respond(r.Context(), Query{
+		Names: q["name"], Measure: q.Has("measure"), Compare: q.Has("compare"), Unnamed: q.Has("unnamed"),
+	})
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadGateway)
 		return
@@ -107,6 +113,10 @@ func (t *Tracker) respond(ctx context.Context, q Query) (a Response, err error) 
 		}
 	}
 	t.mu.Unlock()
+	onlySeed := map[string]bool{}
+	for _, v := range asked {
+		onlySeed[v.Name] = q.Compare && t.HasOnlySeed != nil && t.HasOnlySeed(ctx, v.Name)
+	}
 	ctx, cancel := context.WithTimeout(ctx, measureLimit)
 	defer cancel()
 	for _, v := range asked {
@@ -114,8 +124,8 @@ func (t *Tracker) respond(ctx context.Context, q Query) (a Response, err error) 
 		plain := plainContainers(users[v.Name])
 		a.Volumes = append(a.Volumes, Volume{
 			Name: v.Name, Directory: dir, CreatedAt: v.CreatedAt, Labels: v.Labels, Options: v.Options,
-			Disk:       within(ctx, t.disks, Disk{}, func() Disk { return diskOf(v) }),
-			Containers: plain, TaskContainers: len(users[v.Name]) - len(plain),
+			Disk:     within(ctx, t.disks, Disk{}, func() Disk { return diskOf(v) }),
+			OnlySeed: onlySeed[v.Name], Containers: plain, TaskContainers: len(users[v.Name]) - len(plain),
 			Replaced: within(ctx, t.disks, nil, func() []string { return replacedPaths(v.Options["device"]) }),
 		})
 	}
@@ -161,6 +171,9 @@ func Ask(ctx context.Context, dial Dial, nodeID string, q Query) (*Response, err
 	query := url.Values{"name": q.Names}
 	if q.Measure {
 		query.Set("measure", "1")
+	}
+	if q.Compare {
+		query.Set("compare", "1")
 	}
 	if q.Unnamed {
 		query.Set("unnamed", "1")

@@ -58,6 +58,8 @@ type Tracker struct {
 	Written   func(ctx context.Context, taskID, target string) (written, known bool)
 	Locate    func(volume.Volume) (dir string, isReported bool)
 	Event     func()
+	// HasOnlySeed gives [Volume.OnlySeed]. It may be nil.
+	HasOnlySeed func(ctx context.Context, name string) bool
 
 	engine  Engine
 	changed func()

@@ -34,6 +34,8 @@ type mountKind struct {
 	// file is a file of the project. Each release rewrites it, unless it is a database.
 	file       string
 	isDatabase bool
+	// splits is set if a further replica would lack the data of a single one.
+	splits bool
 	// onOneNode and onEveryNode are scripts that run before the first deployment.
 	onOneNode, onEveryNode string
 }
@@ -44,7 +46,7 @@ var images = map[string]string{"plain": "", "volume": "VOLUME /mount", "files": 
 const hostDir = hostRoot + "/CELL"
 
 var mountKinds = []mountKind{
-	{name: "named-volume", data: declared, mount: "CELL:/mount", volume: "{}", image: "files"},
+	{name: "named-volume", data: declared, splits: true, mount: "CELL:/mount", volume: "{}", image: "files"},
 	{name: "external-volume", data: declared, mount: "CELL:/mount", volume: "{external: true}",
 		onOneNode: `docker volume create CELL; echo host >"$(docker volume inspect -f {{.Mountpoint}} CELL)/content"`},
 	{name: "anonymous-volume", data: perReplica, mount: "/mount"},
@@ -56,9 +58,9 @@ var mountKinds = []mountKind{
 	{name: "config-file", mount: "./CELL.conf:/mount", file: "CELL.conf", mode: "read"},
 	{name: "database-file", data: perReplica, mount: "./CELL.db:/mount", file: "CELL.db", isDatabase: true},
 	{name: "edited-file", data: perReplica, mount: "./CELL.conf:/mount", file: "CELL.conf"},
-	{name: "existing-dir", data: declared, mount: "./CELL:/mount", file: "CELL/content"},
-	{name: "missing-dir", data: declared, mount: "./CELL:/mount", image: "files"},
-	{name: "no-node-dir", data: declared, mount: hostDir + ":/mount", image: "files"},
+	{name: "existing-dir", data: declared, splits: true, mount: "./CELL:/mount", file: "CELL/content"},
+	{name: "missing-dir", data: declared, splits: true, mount: "./CELL:/mount", image: "files"},
+	{name: "no-node-dir", data: declared, splits: true, mount: hostDir + ":/mount", image: "files"},
 	{name: "one-node-dir", data: declared, mount: hostDir + ":/mount",
 		onOneNode: "mkdir " + hostDir + "; echo host >" + hostDir + "/content"},
 	{name: "every-node-dir", data: declared, mount: hostDir + ":/mount",
@@ -120,6 +122,14 @@ func (c cell) replicas(service string, v version) int {
 	return c.usage.replicas
 }
 
+// placement asks for separate data where scaling would be refused otherwise. Compose ignores it.
+func (c cell) placement() string {
+	if c.kind.splits && c.usage.services*c.usage.replicas == 1 {
+		return ", placement: {max_replicas_per_node: 1}"
+	}
+	return ""
+}
+
 // waits reports whether the replicas wait for their node. A directory that every node has pins only a single replica
 // or a placement group.
 func (c cell) waits() bool {
@@ -143,7 +153,7 @@ func composeFile(cells []cell, v version, shared, extraSetting string) string {
     image: registry:5000/%s:%d
     command: %s %[1]s
     restart: unless-stopped
-    deploy: {replicas: %[5]d}
+    deploy: {replicas: %[5]d%s}
     volumes:
       - %s
     %s
@@ -155,7 +165,7 @@ func composeFile(cells []cell, v version, shared, extraSetting string) string {
 		mounts = slices.DeleteFunc(mounts, func(m string) bool { return m == "" })
 		for _, s := range c.services() {
 			fmt.Fprintf(&services, format, s, c.image(), v.release, cmp.Or(c.kind.mode, "write"),
-				c.replicas(s, v), strings.Join(mounts, "\n      - "), extraSetting)
+				c.replicas(s, v), c.placement(), strings.Join(mounts, "\n      - "), extraSetting)
 		}
 		if c.kind.volume != "" {
 			volumes = append(volumes, c.name+": "+c.kind.volume)
