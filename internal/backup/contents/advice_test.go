@@ -42,11 +42,13 @@ func TestThePrintedLabelExcludesWhatIsMissing(t *testing.T) {
 		objects objects
 		info    *volumecopy.Info // nil if no volume can be read
 	}{
-		"a shared volume":    {objects{node("a", "db"), service("s", "", volume("db")), service("t", "", volume("db"))}, nil},
-		"a template":         {objects{node("a", "db-a"), perNode, running(perNode, "a")}, nil},
-		"a replica volume":   {objects{current, replicated, replica}, nil},
-		"service create":     {objects{node("a"), plain, running(plain, "a")}, nil},
-		"a host directory":   {objects{node("a", "dir"), listed(service("s", "", dir)), listed(service("t", "", nested))}, nil},
+		"a shared volume":  {objects{node("a", "db"), service("s", "", volume("db")), service("t", "", volume("db"))}, nil},
+		"a template":       {objects{node("a", "db-a"), perNode, running(perNode, "a")}, nil},
+		"a replica volume": {objects{current, replicated, replica}, nil},
+		"service create":   {objects{node("a"), plain, running(plain, "a")}, nil},
+		"a host directory": {
+			objects{node("a", "dir"), listed(service("s", "", dir)), listed(service("t", "", nested))}, nil,
+		},
 		"an unreported path": {objects{listed(service("s", "", dir))}, nil},
 		"an unlisted path":   {objects{service("s", "", dir)}, nil},
 		"a removable disk":   {objects{service("s", "", bind("/run/media/me/d", "/data"))}, nil},
