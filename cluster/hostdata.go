@@ -17,6 +17,6 @@ type HostData struct {
 	File bool `json:",omitempty"`
 	// ReadOnly is set for a project's file or directory to which no service writes.
 	ReadOnly bool `json:",omitempty"`
-	// Large is set if it was too large to be backed up unasked when it was first seen, and was never included since.
+	// Large is ignored. Releases up to 0.10 stored it for a directory that they did not back up.
 	Large bool `json:",omitempty"`
 }

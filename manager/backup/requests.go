@@ -102,7 +102,7 @@ type Restored struct {
 	Volumes, Namesakes []RestoredVolume
 	// Missing has texts about what an incomplete backup lacks, and LeftOut about what it was not meant to have.
 	Missing, LeftOut []string
-	// Unsaved names the data outside named volumes that the backup lacks, although nobody had excluded it.
+	// Unsaved names what a partial backup lacks, as releases up to 0.10 wrote them.
 	Unsaved []string `json:",omitempty"`
 	// Inconsistent has a text for each group of volumes that should be from the same point in time, but is not.
 	Inconsistent []string `json:",omitempty"`

@@ -63,7 +63,7 @@ func (c containerView) linkedData(ctx context.Context, dir string) (all []volume
 			return nil
 		}
 		target, _ := followLinks(c.root, path)
-		if subpath.Within(target, dir) || seen[target] {
+		if subpath.Within(target, dir) || target == "/" || seen[target] { // the root is no place for data, as in Wine
 			return nil
 		}
 		if seen[target] = true; c.hasWrittenFiles(ctx, target) {

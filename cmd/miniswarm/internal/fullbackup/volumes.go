@@ -50,7 +50,7 @@ func (r *run) inspectGroup(ctx context.Context, group []archive.Volume) ([]archi
 	infos := volumeInfos{}
 	for _, v := range group {
 		if r.plan.Removed[v.NodeID] {
-			r.omit(v, "its node was removed; import the volume from a backup")
+			r.omit(v, "its node was removed; import the volume from a backup, or give it up with 'miniswarm volume rm'")
 			continue
 		}
 		info, err := r.inspectVolume(ctx, v)
