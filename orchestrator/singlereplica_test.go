@@ -3,13 +3,13 @@ package orchestrator
 import (
 	"flag"
 	"fmt"
-	"github.com/docker/docker/api/types/mount"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -67,7 +67,7 @@ var dataEvents = map[string]func(*dataWorld, *machine){
 	"node rm":            (*dataWorld).removeDeadNode,
 	"leave and join":     func(w *dataWorld, m *machine) { w.powerOff(m, "leave"); w.join(m) },
 	"rebalance":          (*dataWorld).rebalanceDB,
-	"slow stop":          func(w *dataWorld, m *machine) { w.do("hang db"); w.onNode(m, "drain"); w.steps(30); w.do("heal db") },
+	"slow stop":          (*dataWorld).drainSlowly,
 	"election":           func(w *dataWorld, _ *machine) { w.do("leader") },
 	"move":               (*dataWorld).move,
 	"delete an old copy": (*dataWorld).deleteOldCopy,
@@ -264,6 +264,14 @@ func (w *dataWorld) powerOff(m *machine, how string) {
 	}
 }
 
+// drainSlowly drains a node on which the replica takes long to stop.
+func (w *dataWorld) drainSlowly(m *machine) {
+	w.do("hang db")
+	w.onNode(m, "drain")
+	w.steps(30)
+	w.do("heal db")
+}
+
 func (w *dataWorld) removeDeadNode(m *machine) {
 	if !w.isUp(m) {
 		w.onNode(m, "rm")
@@ -391,8 +399,8 @@ func (w *dataWorld) recoverFromBackup(*machine) {
 	w.played["recovered"]++
 }
 
-// expectRecovery ends all faults. Nothing was given up, so the replica must then run, unless the data has moved to a node
-// that the cluster does not know. A person then says where it is.
+// expectRecovery ends all faults. Nothing was given up, so the replica must then run, unless the data has moved to a
+// node that the cluster does not know. A person then says where it is.
 func (w *dataWorld) expectRecovery() {
 	for _, m := range w.machines {
 		w.repair(m)

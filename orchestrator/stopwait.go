@@ -1,13 +1,13 @@
 package orchestrator
 
 import (
-	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // A replacement waits for the graceful shutdown of the earlier tasks in its slot. This file decides for how long.

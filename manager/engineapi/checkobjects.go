@@ -3,7 +3,6 @@ package engineapi
 import (
 	"errors"
 	"fmt"
-	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"net/http"
 	"slices"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/stack/grouping"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/mountcheck"
 )

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"net/http"
 	"slices"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/transfer/volumearchive"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 

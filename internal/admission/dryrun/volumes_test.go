@@ -2,7 +2,6 @@ package dryrun
 
 import (
 	"fmt"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -117,9 +117,11 @@ func TestAServiceIsNotScaledAwayFromItsData(t *testing.T) {
 		"no more replicas": {site(1), false},
 		"no domain":        {func(s *swarm.ServiceSpec) { s.Labels = nil }, true},
 		"another node":     {constrain("node.hostname==node3"), true},
-		"separate copies":  {func(s *swarm.ServiceSpec) { s.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 1} }, false},
-		"a cache":          {func(s *swarm.ServiceSpec) { s.Labels[cluster.LabelStayWithVolumes] = "false" }, false},
-		"a new volume":     {func(s *swarm.ServiceSpec) { first(s).Source = "other" }, false},
+		"separate copies": {func(s *swarm.ServiceSpec) {
+			s.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 1}
+		}, false},
+		"a cache":      {func(s *swarm.ServiceSpec) { s.Labels[cluster.LabelStayWithVolumes] = "false" }, false},
+		"a new volume": {func(s *swarm.ServiceSpec) { first(s).Source = "other" }, false},
 		"behind a new volume": {func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: "volume", Source: "new", Target: "/n"}, *first(s)}
 		}, true},

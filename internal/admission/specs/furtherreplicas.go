@@ -8,8 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// CheckFurtherReplicas refuses additional replicas that would lack a service's data, see [volumeplace.Split]. current is
-// nil for a new service. The check is not part of [Validate], because it must not block a rollback.
+// CheckFurtherReplicas refuses additional replicas that would lack a service's data, see [volumeplace.Split]. current
+// is nil for a new service. The check is not part of [Validate], because it must not block a rollback.
 func CheckFurtherReplicas(
 	snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.Service, isEmpty func(volumeplace.Place) bool,
 ) error {

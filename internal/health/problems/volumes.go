@@ -23,7 +23,8 @@ func MissingVolumes(snap *cluster.Snapshot, l *volumelist.List) (found []Finding
 		hint := fmt.Sprintf("If it was deleted on purpose, run 'miniswarm volume rm --node %s %s'", e.Node, e.Name)
 		if len(e.Services) > 0 {
 			report = Broken
-			hint = "To give up the data, run " + volumeplace.GiveUpCommand(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID})
+			hint = "To give up the data, run " +
+				volumeplace.GiveUpCommand(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID})
 		}
 		if back := volumeplace.RecoveryHint(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID}); back != "" {
 			hint = strings.ToUpper(back[:1]) + back[1:] + ". " + hint

@@ -3,7 +3,6 @@ package projectmounts
 import (
 	"context"
 	"errors"
-	"github.com/miniswarm/miniswarm/internal/base/filekind"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/filekind"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 

@@ -116,7 +116,9 @@ func TestEditsArriveAndAreRolledBack(t *testing.T) {
 }
 
 func TestAVolumeHasOnlyItsSeedUntilATaskWritesData(t *testing.T) {
-	for written, want := range map[string]bool{"": true, "d/__pycache__/x.pyc=1": true, "d/upload=1": false, "a=2": false} {
+	for written, want := range map[string]bool{
+		"": true, "d/__pycache__/x.pyc=1": true, "d/upload=1": false, "a=2": false,
+	} {
 		n := newNode(t)
 		n.must(n.start(n.send("a=1 d/x=1"), unadapted))
 		if n.write(n.data(), written); n.HasOnlySeed(t.Context(), "v") != want {

@@ -41,8 +41,8 @@ func ExclusionOf(spec *swarm.ServiceSpec, paths ...string) string {
 
 // HowToExclude returns the advice for a name or path that cannot be saved, and the services that mount it.
 func HowToExclude(item string, services ...string) string {
-	return fmt.Sprintf("if it needs no backup, add '%s: %s' to the deploy.labels of %s "+
-		"(without a Compose file, use 'service update --backup-exclude')",
+	return fmt.Sprintf("if it needs no backup, add '%s: %s' to the deploy.labels of %s; "+
+		"without a Compose file, use 'service update --backup-exclude'",
 		settings.BackupExclude.Label, item, strings.Join(services, " and "))
 }
 

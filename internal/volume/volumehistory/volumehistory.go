@@ -1,5 +1,5 @@
-// Package volumehistory keeps replicas with their data when the cluster knows less than a machine does: after a recovery
-// from a backup that is older than a move, and after the machine has joined again as a new node.
+// Package volumehistory keeps replicas with their data when the cluster knows less than a machine does: after a
+// recovery from a backup that is older than a move, and after the machine has joined again as a new node.
 //
 // The leader sends each node its history ([Of]), which the node stores beside its volumes ([Merge]) and presents in
 // every hello. If that is of an earlier epoch or node, the leader records what it says ([Adopt]) before the node gets a
@@ -21,6 +21,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -107,6 +108,9 @@ func Adopt(snap *cluster.Snapshot, n *cluster.Node, h protocol.VolumeHistory, no
 	}
 	rest := slices.DeleteFunc(former.Volumes(), func(v cluster.NodeVolume) bool { return a.has(v.Name) })
 	patch := cluster.NodePatch{Description: new(cluster.WithVolumes(former.Description, rest))}
+	if former.Status.State == swarm.NodeStateUnknown { // after a recovery, its replicas would wait for its return
+		patch.Status = &swarm.NodeStatus{State: swarm.NodeStateDown, Message: nodeleft.Message, Addr: former.Status.Addr}
+	}
 	return append(a.changes(), cluster.PatchNode(former.ID, patch))
 }
 
@@ -214,7 +218,9 @@ func (a *adoption) isHome(name, node string) bool {
 
 // move records that the data which was on one node is on another.
 func move(v *cluster.Volume, from, to string, since time.Time) {
-	v.Outdated = slices.DeleteFunc(v.Outdated, func(o cluster.OutdatedVolume) bool { return o.Node == from || o.Node == to })
+	v.Outdated = slices.DeleteFunc(v.Outdated, func(o cluster.OutdatedVolume) bool {
+		return o.Node == from || o.Node == to
+	})
 	for i, o := range v.Outdated {
 		if o.MovedTo == from {
 			v.Outdated[i].MovedTo = to

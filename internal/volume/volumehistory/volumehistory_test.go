@@ -62,7 +62,9 @@ func TestAdopt(t *testing.T) {
 		"a lost move":              {machine: same, history: history{Moved: moved}, want: "b a"},
 		"the old copy was deleted": {machine: emptied, history: history{Moved: released}, want: "b a"},
 		"the name is in use again": {machine: same, history: history{Moved: released}, want: "a"},
-		"a move that is known":     {record: outdated("a", "c", now), machine: same, history: history{Moved: moved}, want: "c a"},
+		"a move that is known": {
+			record: outdated("a", "c", now), machine: same, history: history{Moved: moved}, want: "c a",
+		},
 		"moved on": {
 			record: outdated("b", "c", now.Add(time.Hour)), machine: same, history: history{Moved: moved}, want: "c a b",
 		},
@@ -72,8 +74,10 @@ func TestAdopt(t *testing.T) {
 		"a lost move back": {
 			record: outdated("b", "a", now.Add(-time.Hour)), machine: same, history: history{Moved: moved}, want: "b a",
 		},
-		"joined again":            {a: down, machine: joined, history: history{Epoch: 2}, want: "new a"},
-		"joined after the backup": {a: down, machine: joined, history: history{Nodes: proofs("x", "a")}, want: "new a"},
+		"joined again": {a: down, machine: joined, history: history{Epoch: 2}, want: "new a"},
+		"joined after the backup": {
+			a: swarm.NodeStateUnknown, machine: joined, history: history{Nodes: proofs("x", "a")}, want: "new a",
+		},
 		"joined with a lost move": {a: down, machine: joined, history: history{Moved: moved}, want: "b a new"},
 		"joined with a move that was undone": {
 			a: down, machine: joined, history: history{Epoch: 2, Moved: moved}, want: "new a",
@@ -117,6 +121,9 @@ func TestAdopt(t *testing.T) {
 				t.Errorf("%s: got %q, want %q", name, got, tc.want)
 			}
 		}
+		if state.Snapshot().Node("a").Status.State == swarm.NodeStateUnknown {
+			t.Errorf("%s: the cluster still waits for the former node", name)
+		}
 		if _, has := state.Snapshot().Node("a").Volume("db"); has && strings.HasPrefix(tc.want, "new") {
 			t.Errorf("%s: the volume is listed twice", name)
 		}
@@ -144,7 +151,9 @@ func TestMergeKeepsWhatTheClusterHasForgotten(t *testing.T) {
 	stored := protocol.VolumeHistory{ClusterID: "c", Nodes: proofs("a"), Moved: map[string]protocol.VolumeMove{
 		"deleted": {To: "b"}, "db": {To: "b"},
 	}}
-	sent := protocol.VolumeHistory{ClusterID: "c", Nodes: proofs("new"), Moved: map[string]protocol.VolumeMove{"db": {To: "c"}}}
+	sent := protocol.VolumeHistory{
+		ClusterID: "c", Nodes: proofs("new"), Moved: map[string]protocol.VolumeMove{"db": {To: "c"}},
+	}
 	got := Merge(stored, sent)
 	if !got.Moved["deleted"].Released || got.Moved["db"] != sent.Moved["db"] ||
 		!slices.Equal(got.Nodes, proofs("new", "a")) {

@@ -51,8 +51,8 @@ func (ix *Index) DataOf(snap *cluster.Snapshot, s *cluster.Service) (places []Pl
 	return slices.Compact(places)
 }
 
-// AwayFromData says from which data the new constraints of a service would keep a replica, and what to do. It returns ""
-// if there is none. Constraints on labels do not count, because the labels may follow.
+// AwayFromData says from which data the new constraints of a service would keep a replica, and what to do. It returns
+// "" if there is none. Constraints on labels do not count, because the labels may follow.
 func (ix *Index) AwayFromData(snap *cluster.Snapshot, old, s *cluster.Service) string {
 	if !Pinned(snap, old) || slices.Equal(constraintsOf(&old.Spec.TaskTemplate), constraintsOf(&s.Spec.TaskTemplate)) {
 		return ""

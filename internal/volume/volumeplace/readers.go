@@ -50,7 +50,8 @@ func (d *decision) isOnlyRead(vol volume) bool {
 }
 
 // copiesOf returns the nodes that have a data set, nil unless all volumes of the task are data sets: it stays with one
-// that it writes. A volume that is not measured yet may just have been imported, so it counts unless a task has used it.
+// that it writes. A volume that is not measured yet may just have been imported, so it counts unless a task has used
+// it.
 func (d *decision) copiesOf(name string) []string {
 	if slices.ContainsFunc(d.volumes, func(vol volume) bool { return !d.isOnlyRead(vol) }) {
 		return nil

@@ -62,8 +62,8 @@ func isAway(n *cluster.Node) bool {
 	return n == nil || n.Status.State == swarm.NodeStateDown || n.Spec.Availability == swarm.NodeAvailabilityDrain
 }
 
-// HowToStartEmpty continues the reason why a task waits for a node. It returns "" unless the task is pending for nothing
-// but replica volumes on a node that is away.
+// HowToStartEmpty continues the reason why a task waits for a node. It returns "" unless the task is pending for
+// nothing but replica volumes on a node that is away.
 func HowToStartEmpty(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task) string {
 	names, node := awaitedBy(snap, s, t), replicadata.NodeOf(snap, t)
 	if t.NodeID != "" || Stays(s) || len(names) == 0 || !isAway(snap.Node(node)) {

@@ -25,7 +25,7 @@ func Split(snap *cluster.Snapshot, old, s *cluster.Service, isEmpty func(Place) 
 	d := decision{Index: ix, snap: snap, service: s, volumes: volumesOf(Sample(s, 1), nil)}
 	for _, name := range commonVolumes(s) {
 		nodes := ix.holders(snap, name)
-		if home := Next(snap, old, SingleSlot(snap, old)).Labels[cluster.LabelVolumeNode]; hadOneVolume(snap, old) && home != "" {
+		if home := Home(Next(snap, old, SingleSlot(snap, old))); hadOneVolume(snap, old) && home != "" {
 			nodes = []string{snap.Volume(name).Follow(home)} // what other nodes have under the name is not its data
 		}
 		if len(nodes) != 1 || len(d.copiesOf(name)) > 0 {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"maps"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
