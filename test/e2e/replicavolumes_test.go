@@ -212,7 +212,7 @@ func TestReplicaVolumesOfAnOldServiceMove(t *testing.T) {
 	expectParts(t, s.c.typed(t, "volume export -o - --node vm2", s.volume("data")), "rows-b")
 }
 
-// A service from before 0.8 fails over, but not while its engine or daemon restarts.
+// A service from before 0.8 waits for its data, as newer ones do.
 func TestReplicaVolumesOfAnOldServiceOutlastRestarts(t *testing.T) {
 	s := upgradeWithData(t, level5Release)
 	c, host := s.c, s.db.host
@@ -226,7 +226,7 @@ func TestReplicaVolumesOfAnOldServiceOutlastRestarts(t *testing.T) {
 	})
 
 	s.check(c.StopEngine(t.Context(), host))
-	c.untilPrinted(t, "service ps --no-trunc app_db", "which has the data in .*/data")
+	c.untilPrinted(t, "service ps --no-trunc app_db", "which has its volume .*Docker Engine does not answer")
 	s.check(c.StartEngine(t.Context(), host))
 	s.expectNext("rows-b", "db-b")
 
@@ -237,14 +237,11 @@ func TestReplicaVolumesOfAnOldServiceOutlastRestarts(t *testing.T) {
 	expectSameContainers(t, []replica{s.db}, c.waitRunning(t, "app_db", 1))
 	s.check(c.StopDaemon(t.Context(), host))
 	s.check(c.Fail(t.Context(), host))
-	c.untilPrinted(t, "service ps --no-trunc app_db", "its daemon is stopped")
+	c.untilPrinted(t, "service ps --no-trunc app_db", "which has its volume .*the node is down")
 	s.check(c.Start(t.Context(), host))
 	s.expectNext("rows-b", "db-b")
 
-	c.typed(t, "node update --availability drain --wait", host)
-	expectNone(t, s.expectNext("laptop-2"), "rows")
+	c.exits(t, 1, "node update --availability drain --wait "+host, "app_db.1 cannot run")
 	c.typed(t, "node update --availability active", host)
-	c.typed(t, "node update --availability drain --wait", s.db.host)
-	expectNone(t, s.expectNext("laptop-2"), "rows")
-	expectParts(t, c.typed(t, "volume export -o - --node", host, s.volume("data")), "rows-b")
+	s.expectNext("rows-b", "db-b")
 }
