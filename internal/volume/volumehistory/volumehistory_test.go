@@ -91,6 +91,10 @@ func TestAdopt(t *testing.T) {
 		"another node's id, with a move": {
 			a: down, machine: joined, history: history{Moved: moved, Nodes: []protocol.NodeProof{{ID: "a"}}}, want: "a new",
 		},
+		"joined with data that had moved there": {
+			a: down, record: outdated("b", "a", now), machine: joined, history: history{Epoch: 2}, want: "new a b",
+		},
+		"a new machine":                {a: down, machine: joined, history: history{Nodes: []protocol.NodeProof{}}, want: "a"},
 		"joined without the volume":    {a: down, machine: node("new", "vm1", ready), history: history{Epoch: 2}, want: "a"},
 		"a clone beside its original":  {machine: joined, history: history{Epoch: 2}, want: "a"},
 		"a clone with another name":    {a: down, machine: renamed, history: history{Epoch: 2}, want: "a"},
@@ -116,6 +120,9 @@ func TestAdopt(t *testing.T) {
 				t.Fatalf("%s: %v", name, err)
 			}
 			v := state.Snapshot().Volume("db")
+			if v.OutdatedOn("b") && v.Follow("b") != v.Follow("a") {
+				t.Errorf("%s: an earlier move still leads to %s", name, v.Follow("b"))
+			}
 			got := slices.DeleteFunc([]string{"a", "b", "c", "new"}, func(id string) bool { return !v.OutdatedOn(id) })
 			if got := strings.Join(append([]string{v.Follow("a")}, got...), " "); got != tc.want {
 				t.Errorf("%s: got %q, want %q", name, got, tc.want)
@@ -134,7 +141,7 @@ func TestAMachineThatJoinsAgainKeepsItsStandbyCopies(t *testing.T) {
 	c, state := &cluster.Cluster{}, cluster.NewState()
 	c.ID = "cluster"
 	state.Restore(c)
-	state.Restore(&cluster.Volume{Name: "db", Copies: []cluster.SpareCopy{{From: "a", Node: "b"}}})
+	state.Restore(&cluster.Volume{Name: "db", Copies: []cluster.SpareCopy{{From: "a", Node: "b"}, {From: "c", Node: "d"}}})
 	state.Restore(&cluster.Volume{Name: "web", Copies: []cluster.SpareCopy{{From: "b", Node: "a"}}})
 	h := protocol.VolumeHistory{ClusterID: c.ID, Nodes: proofs("a"), Hostname: "vm1"}
 	changes := Adopt(state.Snapshot(), node("new", "vm1", swarm.NodeStateReady, "db"), h, now)
@@ -144,6 +151,25 @@ func TestAMachineThatJoinsAgainKeepsItsStandbyCopies(t *testing.T) {
 	if db, web := state.Snapshot().Volume("db").Copies[0], state.Snapshot().Volume("web").Copies[0]; db.From != "new" ||
 		web.Node != "new" {
 		t.Errorf("the copies are %+v and %+v", db, web)
+	}
+	if other := state.Snapshot().Volume("db").Copies[1]; other.From != "c" {
+		t.Errorf("the copy of another node's volume is now %+v", other)
+	}
+}
+
+// The backup has only a record of the node that the machine was before its last join.
+func TestAnOldCopyStaysOutdatedOnARemovedNodesMachine(t *testing.T) {
+	c, state := &cluster.Cluster{Epoch: 2}, cluster.NewState()
+	c.ID = "cluster"
+	state.Restore(c)
+	state.Restore(&cluster.Volume{Name: "db", Outdated: []cluster.OutdatedVolume{{Node: "a", MovedTo: "b"}}})
+	n := node("new", "vm1", swarm.NodeStateReady, "db")
+	h := protocol.VolumeHistory{ClusterID: c.ID, Nodes: proofs("x", "a"), Hostname: "vm1"}
+	if _, err := state.Apply(&cluster.Txn{Time: now, Changes: Adopt(state.Snapshot(), n, h, now)}, 1); err != nil {
+		t.Fatal(err)
+	}
+	if moved := Of(state.Snapshot(), n).Moved; moved["db"].To != "b" {
+		t.Errorf("the node is sent the moves %+v", moved)
 	}
 }
 
