@@ -157,6 +157,10 @@ func TestScalingIsRefusedOnlyIfItSplitsTheDataOfOneReplica(t *testing.T) {
 		"empty":                      {before: func(dataWorld) {}, isEmpty: true},
 		"from 0":                     {before: func(w dataWorld) { w.deploy(replicas(0)) }, refused: true},
 		"an unused volume elsewhere": {before: func(w dataWorld) { w.hasData("node3", 1024) }, refused: true},
+		"created with two on one node": {before: func(w dataWorld) {
+			w.removeDB()
+			w.deploy(replicas(2), constrain("node.hostname==node2"))
+		}},
 		"in two steps": {
 			before:  func(w dataWorld) { w.deploy(replicas(2), constrain("node.hostname==node2")); w.deploy(replicas(2)) },
 			refused: true,

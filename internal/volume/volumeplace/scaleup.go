@@ -44,7 +44,7 @@ func Split(snap *cluster.Snapshot, old, s *cluster.Service, isEmpty func(Place) 
 }
 
 // outgrowsItsVolumes reports whether a service gets more replicas, although nobody has said that they are to have
-// separate data. One whose replicas are on several nodes already is meant so, unless it has a domain.
+// separate data. One that was created with several replicas is meant so, unless it has a domain.
 func outgrowsItsVolumes(snap *cluster.Snapshot, old, s *cluster.Service) bool {
 	if old == nil || settings.Replicas(&s.Spec) <= settings.Replicas(&old.Spec) || !Stays(s) || !severalReplicas(s) {
 		return false
@@ -55,17 +55,19 @@ func outgrowsItsVolumes(snap *cluster.Snapshot, old, s *cluster.Service) bool {
 	return hadOneVolume(snap, old) || cluster.HasDomain(s.Spec.Labels)
 }
 
-// hadOneVolume reports whether all replicas of a service have had their volumes on one node.
-// The slots that a service is scaled down from remember their nodes.
+// hadOneVolume reports whether a service has one replica or has grown from one, and all its replicas have had their
+// volumes on one node. The slots that a service is scaled down from remember their nodes.
 func hadOneVolume(snap *cluster.Snapshot, s *cluster.Service) bool {
 	var nodes []string
+	hadOne := settings.Replicas(&s.Spec) <= 1
 	for t := range snap.TasksOfService(s.ID) {
+		hadOne = hadOne || t.Slot == 2 && t.Replaces == "" && t.SpecVersion.Index > 0 // an update has added it
 		if names := Names(t, nil); len(names) > 0 && Home(t) != "" &&
 			t == Record(slices.Collect(snap.TasksOfSlot(s.ID, t.Slot))) {
 			nodes = append(nodes, snap.Volume(names[0]).Follow(Home(t)))
 		}
 	}
-	return len(slices.Compact(nodes)) == 1
+	return hadOne && len(slices.Compact(nodes)) == 1
 }
 
 // stopsWaiting returns why a service cannot have more replicas while its only one waits for replica volumes: as one of
