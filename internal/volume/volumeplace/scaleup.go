@@ -32,13 +32,20 @@ func Split(snap *cluster.Snapshot, old, s *cluster.Service, isEmpty func(Place) 
 			continue
 		}
 		p := Place{name, nodes[0]}
-		if mayRunElsewhere(snap, s, p.Node) && ix.hasCopy(snap, p) && (isEmpty == nil || !isEmpty(p)) {
-			return fmt.Sprintf("replicas of %[1]s on other nodes would lack the data of volume %[2]s, which is only on %[3]s; "+
-				"to share it, keep them on that node with --constraint-add node.hostname==%[3]s; to give each replica a "+
-				"separate volume, add --replicas-max-per-node 1; these flags of 'miniswarm service update' are "+
-				"constraints and max_replicas_per_node under deploy.placement in a Compose file",
-				s.Spec.Name, name, nodeName(snap, p.Node))
+		mayHaveData := snap.Node(p.Node) == nil || ix.hasCopy(snap, p) // a removed node has no report
+		isAvailable := takesTasks(snap.Node(p.Node))
+		if isAvailable && !mayRunElsewhere(snap, s, p.Node) || !mayHaveData || isEmpty != nil && isEmpty(p) {
+			continue
 		}
+		if !isAvailable { // pending replicas would not remember where the data is
+			return fmt.Sprintf("%s cannot get more replicas while %s, which has its volume %s, accepts no tasks; "+
+				"bring that node back, or move the volume", s.Spec.Name, nodeName(snap, p.Node), name)
+		}
+		return fmt.Sprintf("replicas of %[1]s on other nodes would lack the data of volume %[2]s, which is only on %[3]s; "+
+			"to share it, keep them on that node with --constraint-add node.hostname==%[3]s; to give each replica a "+
+			"separate volume, add --replicas-max-per-node 1; these flags of 'miniswarm service update' are "+
+			"constraints and max_replicas_per_node under deploy.placement in a Compose file",
+			s.Spec.Name, name, nodeName(snap, p.Node))
 	}
 	return ""
 }
