@@ -550,7 +550,7 @@ func TestHelloDescribesTheNode(t *testing.T) {
 				{DiscreteResourceSpec: &swarm.DiscreteGenericResource{Kind: "SSD", Value: 2}}}},
 			Engine: swarm.EngineDescription{
 				EngineVersion: "20.10.24",
-				Labels:        map[string]string{"disk": "ssd", "miniswarm.feature-level": "9"},
+				Labels:        map[string]string{"disk": "ssd", "miniswarm.feature-level": "10"},
 				Plugins: []swarm.PluginDescription{
 					{Type: "Log", Name: "json-file"},
 					{Type: "Network", Name: "bridge"},

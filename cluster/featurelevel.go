@@ -25,14 +25,14 @@ const (
 	// BaseFeatureLevel is the level of a node that reports none, and of a cluster that has used nothing newer.
 	BaseFeatureLevel FeatureLevel = 1
 	// CurrentFeatureLevel is the level of this version. It rises once in a release that adds a [Feature].
-	CurrentFeatureLevel FeatureLevel = 9
+	CurrentFeatureLevel FeatureLevel = 10
 )
 
 // Version returns the numbers of the releases that have the level.
 func (l FeatureLevel) Version() string {
 	known := map[FeatureLevel]string{
 		1: "0.1 or 0.2", 2: "0.3", 3: "0.4", 4: "0.5", 5: "0.6", 6: "0.7", 7: "0.8", 8: "0.9",
-		9: "0.10 or 0.11",
+		9: "0.10", 10: "0.11",
 	}
 	return cmp.Or(known[l], fmt.Sprintf("feature level %d", l))
 }

@@ -215,7 +215,12 @@ type Service struct {
 	GuardAuthors GuardAuthors `json:",omitempty"`
 	// WaitsForData makes a leader of 0.10 keep a single replica with its anonymous volumes and writable files.
 	WaitsForData bool `json:",omitempty"`
+	// CountInFile is set if the Compose file that has last deployed the service has a replica count.
+	CountInFile bool `json:",omitempty"`
 }
+
+// FeatureCountInFile is needed of managers that store [Service.CountInFile].
+var FeatureCountInFile = Feature{Level: 10, Name: "recording that a Compose file has a replica count"}
 
 // Task is one attempt to run a replica. Spec, ServiceAnnotations, Endpoint and RegistryAuth are equal for all tasks of
 // one service and spec version and are shared between them in memory and in the log.

@@ -95,6 +95,8 @@ var laterFields = map[string]cluster.Feature{
 
 	"cluster.Release.Notes": cluster.FeatureNotes,
 
+	"cluster.Service.CountInFile": cluster.FeatureCountInFile,
+
 	"cluster.Service.WaitsForData": cluster.FeatureAllData,
 	"cluster.Task.DataID":          cluster.FeatureAllData,
 	"cluster.Task.HostData":        cluster.FeatureAllData,
