@@ -404,9 +404,6 @@ func (r *runner) describeLocked(st swarm.TaskStatus) protocol.TaskStatus {
 		st.ContainerStatus, st.PortStatus = &cs, ports
 	}
 	report := protocol.TaskStatus{ID: r.task.ID, Status: st}
-	if c != nil {
-		report.SlowStart = c.SlowStart()
-	}
 	if details.Cause != "" || len(details.ExposedPorts) > 0 || details.ListensUnhealthy {
 		report.Details = &details
 	}

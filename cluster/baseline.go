@@ -26,7 +26,7 @@ type Baseline struct {
 	Ports []BaselinePort
 	// Digest identifies the container spec of that version.
 	Digest string `json:",omitempty"`
-	// SlowStart is how long its slowest container took to become healthy, or 0 if the check's retries left ample time.
+	// SlowStart was stored by 0.9 and 0.10, and has no effect.
 	SlowStart time.Duration `json:",omitempty"`
 }
 

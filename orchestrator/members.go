@@ -75,11 +75,8 @@ func yieldsToMembers(tx *draft, s *service, pc *placer) bool {
 		return false
 	}
 	store := observeStore(tx, s)
-	if len(store) < 2 || wallclock.Future(s.updateStarted, tx.now) {
+	if len(store) < 2 || wallclock.Future(s.updateStarted, tx.now) || len(s.failures) > 0 {
 		return false
-	}
-	if len(s.failures) > 0 {
-		return mayNeedOthers(tx, s, store)
 	}
 	if g := tx.groups[s]; g != nil && len(g.tasks) > 0 {
 		return true // the turn follows from stored tasks, and this pass has restarted the member
@@ -261,33 +258,6 @@ func crashedAfterUpdate(tx *draft, m members.Member) bool {
 	}
 	for t := range tx.snap.TasksOfService(m.ID) {
 		if usesAttempt(t) && !diffSpec(t, m.Service).different && !t.CreatedAt.Before(*m.UpdateStatus.StartedAt) {
-			return true
-		}
-	}
-	return false
-}
-
-// peerHealthWait is how long after the start of the last member the others may stay unhealthy. It covers that start and
-// their next health check.
-const peerHealthWait = time.Minute
-
-// mayNeedOthers reports whether a member that runs but is not healthy in time gets longer, because not all members have
-// the new version yet, or one has only just started with it. Its node stops it at the ready timeout.
-func mayNeedOthers(tx *draft, s *service, store members.Store) bool {
-	for _, f := range s.failures {
-		if cluster.Terminal(f.last.Status.State) || statuscode.CauseOf(f.last) != cluster.CauseHealthOverdue {
-			return false
-		}
-	}
-	for _, m := range store {
-		isPeer, end := m.ID != s.id, m.Started.Add(peerHealthWait)
-		isUpdated := isPeer && !m.Crashed && m.Started.After(s.updateStarted)
-		switch {
-		case m.Changing, m.Outgoing != nil, isPeer && updateIsDue(tx, m):
-			wakeForStore(tx, s, store, noTime)
-			return true
-		case isUpdated && tx.now.Before(end):
-			wakeForStore(tx, s, store, end)
 			return true
 		}
 	}

@@ -225,6 +225,15 @@ func TestMembersThatNeedEachOtherGetThrough(t *testing.T) {
 		}
 		s.frozen["app:2"] = want == swarm.UpdateStatePaused
 		s.run(2 * time.Minute)
+		if want == swarm.UpdateStatePaused { // their nodes stop them at the ready timeout
+			s.expectUpdates(swarm.UpdateStateUpdating)
+			for task := range s.state.Snapshot().Tasks() {
+				if task.Status.State == swarm.TaskStateStarting {
+					s.report(task, swarm.TaskStateFailed, "")
+				}
+			}
+			s.run(time.Minute)
+		}
 		s.expectUpdates(want)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
 func (s *sim) reportError(t *cluster.Task, state swarm.TaskState, text string) {
@@ -25,21 +24,17 @@ func (s *sim) servingReplicas() (n int) {
 	return n
 }
 
-func TestAnOverdueReplicaFailsTheUpdateAndIsRetriedFirst(t *testing.T) {
+func TestAnOverdueReplicaHoldsTheUpdateAndIsReplacedFirst(t *testing.T) {
 	for order, serving := range map[string]int{"stop-first": 2, "start-first": 3} {
-		for _, next := range []string{"app:2", "app:3"} {
-			s, first := heldUpdate(t, "order="+order, func(*swarm.ServiceSpec) {})
-			s.reportError(first, swarm.TaskStateStarting, statuscode.HealthOverdue.Text(""))
-			got := s.runScript("after 1m")
-			snap := s.state.Snapshot()
-			if !strings.Contains(got, "paused") || !snap.Task(first.ID).Wanted() ||
-				!NeedsRetry(snap, snap.Service("web"), true) {
-				t.Fatal(order, got, s.table())
-			}
-			got = s.runScript("freeze app:3\n\nservice web image=" + next + "\n\nafter 1m")
-			if old := s.state.Snapshot().Task(first.ID); old != nil && old.Wanted() || s.servingReplicas() != serving {
-				t.Error(order, next, got, s.table())
-			}
+		s, first := heldUpdate(t, "order="+order, func(*swarm.ServiceSpec) {})
+		s.report(first, swarm.TaskStateStarting, cluster.CauseHealthOverdue)
+		got := s.runScript("after 4m")
+		if strings.Contains(got, "paused") || !s.state.Snapshot().Task(first.ID).Wanted() {
+			t.Fatal(order, got, s.table())
+		}
+		got = s.runScript("freeze app:3\n\nservice web image=app:3\n\nafter 1m")
+		if old := s.state.Snapshot().Task(first.ID); old != nil && old.Wanted() || s.servingReplicas() != serving {
+			t.Error(order, got, s.table())
 		}
 	}
 }

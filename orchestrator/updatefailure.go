@@ -96,16 +96,8 @@ func taskToEvaluate(tx *draft, sl *slot, t *cluster.Task) *cluster.Task {
 }
 
 // failedEarly reports whether a task [taskToEvaluate] counts as a failure. Besides an early exit, that is a task that
-// is not ready in time, but is left running because no other replica serves or because it may only be slow.
+// is not ready in time, but is left running because no other replica serves.
 func failedEarly(tx *draft, sl *slot, t *cluster.Task) bool {
-	if outcome.Overdue(t) {
-		waits := outcome.Migrating(tx.snap, sl.obj, t, tx.now) || crashRule(tx, sl.service).MissesDependency(t, tx.now)
-		if waits {
-			sl.wakeAt(tx.now.Add(dependencyPoll))
-			tx.timers.set(timerKey{sl.id, sl.num}, sl.wake)
-		}
-		return !waits
-	}
 	exit := earlyExit(tx, sl, t) // an excused task is on trial only if it is not restarted
 	crashed := exit != outcome.NoExit && exit != outcome.ByDesign
 	return crashed || missedReadyTimeout(t)

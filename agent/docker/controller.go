@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
@@ -28,7 +27,7 @@ type Controller struct {
 	IPv6Changed func()
 	// ListensUnhealthy, if set, is called when the starting container has listened for a while without being healthy.
 	ListensUnhealthy func()
-	slowStart        atomic.Int64 // see SlowStart
+
 	// Readiness has the leader's criteria for when the container is ready. Problem is called with the reason why it is
 	// not. The reason is "" in the first seconds of the wait, and once a running container meets the criteria. Problem
 	// may be nil.

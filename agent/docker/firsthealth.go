@@ -16,8 +16,7 @@ import (
 
 // This file handles the wait for a new container's first successful health check. Swarm stops a container as soon as
 // the check has used up its retries. Here the leader may allow a slow start more time (HealthTimeout), during which the
-// check is "overdue", unless the last good start was as slow (HealthGrace). A migration, a service that is meant to
-// exit during a deployment, need not become healthy.
+// check is "overdue". A migration, a service that is meant to exit during a deployment, need not become healthy.
 
 // awaitFirstHealth waits until a container that has not been healthy yet should be inspected again. It stops one that
 // has used up both its retries and the time that the leader allows.
@@ -40,24 +39,13 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 	case left <= 0:
 		return fmt.Errorf("%w; it did not become healthy within %s%s",
 			c.stopUnhealthy(ctx), told.HealthTimeout, c.inheritedCheck(have))
-	case age < told.HealthGrace && !told.Rollback:
-		grace := min(told.HealthGrace, told.HealthTimeout)
-		c.showHealth(cluster.CauseAwaitsHealth, statuscode.NotHealthyYet.Text(fmt.Sprintf(
-			"%d checks failed%s; based on the last good start, that is tolerated for its first %s%s",
-			healthcheck.Retries(have), c.checkOutput(), grace, c.inheritedCheck(have))))
-		again = time.After(grace - age)
 	default:
-		why := fmt.Sprintf("%d checks failed%s; it keeps running for up to %s; "+
-			"if it only starts slowly, raise healthcheck.start_period",
-			healthcheck.Retries(have), c.checkOutput(), told.HealthTimeout) + c.inheritedCheck(have)
 		c.mu.Lock()
 		c.checkOrigin = c.inheritedCheck(have)
 		c.mu.Unlock()
-		if told.Rollback { // its start period cannot be raised any more
-			c.showHealth(cluster.CauseAwaitsHealth, statuscode.NotHealthyYet.Text(why))
-		} else {
-			c.showHealth(cluster.CauseHealthOverdue, statuscode.HealthOverdue.Text(why))
-		}
+		c.showHealth(cluster.CauseHealthOverdue, statuscode.NotHealthyYet.Text(fmt.Sprintf(
+			"%d checks failed%s; it has %s to become healthy%s",
+			healthcheck.Retries(have), c.checkOutput(), told.HealthTimeout, c.inheritedCheck(have))))
 		again = time.After(left)
 	}
 	select {
@@ -69,9 +57,6 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 	}
 	return nil
 }
-
-// SlowStart returns how long the container took to become healthy, or 0 if that was quick or is unknown.
-func (c *Controller) SlowStart() time.Duration { return time.Duration(c.slowStart.Load()) }
 
 // onlyExitCodeCounts reports whether the task need not become healthy: it is a migration, or a job that has only its
 // image's check.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
 func TestAPauseIsNoFailedHealthCheck(t *testing.T) {
@@ -46,12 +45,12 @@ func TestAContainerThatWasNeverHealthyRunsUntilItsTimeout(t *testing.T) {
 		{protocol.Readiness{Timeout: time.Minute}, 0, 15 * time.Second, false},
 		{protocol.Readiness{HealthTimeout: time.Second}, time.Second, 15 * time.Second, false},
 		{protocol.Readiness{HealthTimeout: time.Minute}, time.Hour, time.Hour, true},
-		{protocol.Readiness{HealthTimeout: time.Minute, Rollback: true}, time.Minute, time.Minute, false},
+		{protocol.Readiness{HealthTimeout: time.Minute, Rollback: true}, time.Minute, time.Minute, true},
 	} {
 		withBench(t, func(b *bench) {
 			b.e.SetImage("db:1", fake.Program{Health: 15 * time.Second, Sick: true})
 			ctl, overdue := b.controller(b.task("db:1")), false
-			ctl.Problem = func(text string) { overdue = statuscode.HealthOverdue.In(text) }
+			ctl.Problem = func(string) { overdue = ctl.Overdue() != nil }
 			ctl.Readiness.Set(c.told)
 			b.must(ctl.Prepare(b.Context()))
 			raise := time.AfterFunc(30*time.Second, func() { ctl.Readiness.Set(protocol.Readiness{HealthTimeout: c.raised}) })

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -54,8 +53,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 	watchListener, stopWatching := c.watchUnhealthyListener(ctx)
 	defer stopWatching()
 
-	waited := false      // for the container's listeners
-	wasStarting := false // a restarted agent may find a container that has long been healthy
+	waited := false // for the container's listeners
 	for {
 		epoch := c.rt.Watcher.Epoch()
 		have, err := c.inspect(ctx)
@@ -93,10 +91,6 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			continue // the container may have exited in the meantime
 		case container.Healthy:
 			stopWatching()
-			if wasStarting {
-				c.slowStart.Store(int64(healthcheck.SlowStart(have, time.Now())))
-				wasStarting = false
-			}
 			if c.mayBeInSetup(have) {
 				if !retry.Sleep(ctx, setupPoll) {
 					return context.Cause(ctx)
@@ -110,7 +104,6 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			c.checkIPv6()
 			return nil
 		}
-		wasStarting = true
 		watchListener()
 		if err := c.awaitFirstHealth(ctx, sub, have); err != nil {
 			return err

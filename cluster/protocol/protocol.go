@@ -193,8 +193,6 @@ type TaskStatus struct {
 	ImplicitData []string `json:",omitzero"`
 	// WrittenData has those of the ImplicitData to which the replica has written. Nodes before 0.8 send none.
 	WrittenData []string `json:",omitempty"`
-	// SlowStart is this task's value for [cluster.Baseline.SlowStart]. Nodes before 0.9 send none.
-	SlowStart time.Duration `json:",omitempty"`
 }
 
 // UnhealthyText is the error of a task whose container has failed its health check. The text is Swarm's.

@@ -24,8 +24,6 @@ type Readiness struct {
 	// HealthTimeout is how long a container that has not been healthy yet may run, even if its check has used up its
 	// retries. With 0 it is stopped then, as in Swarm.
 	HealthTimeout time.Duration `json:",omitempty"`
-	// HealthGrace is how long such a container may run before that fails its update.
-	HealthGrace time.Duration `json:",omitempty"`
 	// Domains are those that the task serves. Its own copy may be outdated, because a new port replaces no task.
 	Domains []cluster.Domain `json:",omitempty"`
 	// Pending is set while the leader observes the old replicas.

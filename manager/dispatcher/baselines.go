@@ -15,7 +15,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
@@ -63,9 +62,6 @@ type observedService struct {
 	// from version, or the time of the replica's status from reported.
 	version        swarm.Version
 	reported, next time.Time
-	// slowStart is [cluster.Baseline.SlowStart] for the version with the digest started, which may still fail.
-	started   string
-	slowStart time.Duration
 }
 
 // of returns the baseline of a service, nil if it has none.
@@ -218,7 +214,7 @@ func (b *baselines) takeDue(snap *cluster.Snapshot, svc *cluster.Service, now ti
 }
 
 // unstored forgets removed services, and returns the changes that bring the stored baselines up to date. Background
-// work must not raise the feature level, so only a slow start does, which comes from a release.
+// work must not raise the feature level.
 func (b *baselines) unstored(snap *cluster.Snapshot) (changes []cluster.Change) {
 	const maxChanges = 200
 	b.mu.Lock()
@@ -237,10 +233,6 @@ func (b *baselines) unstored(snap *cluster.Snapshot) (changes []cluster.Change) 
 	}
 	for svc := range snap.Services() {
 		o := b.services[svc.ID]
-		if change, ok := o.unstoredStart(snap, svc); ok {
-			changes = append(changes, change)
-			continue // its ports follow in the next round
-		}
 		if o == nil || !o.known {
 			continue
 		}
@@ -254,41 +246,12 @@ func (b *baselines) unstored(snap *cluster.Snapshot) (changes []cluster.Change) 
 				changes = append(changes, cluster.CreateOf(next))
 			case stored == nil: // there is nothing to store
 			case stored.Digest != next.Digest || !slices.Equal(stored.Ports, next.Ports):
-				next.Meta, next.SlowStart = stored.Meta, stored.SlowStart
+				next.Meta = stored.Meta
 				changes = append(changes, cluster.UpdateOf(next))
 			}
 		}
 	}
 	return changes[:min(len(changes), maxChanges)]
-}
-
-// noteStart remembers how long a task of a release took to start. Other starts must not raise the feature level.
-func (b *baselines) noteStart(snap *cluster.Snapshot, t *cluster.Task, report protocol.TaskStatus) {
-	if report.Status.State != swarm.TaskStateRunning || t.Status.State == swarm.TaskStateRunning {
-		return
-	}
-	if !outcome.IsUnderWay(outcome.NewestRelease(snap, t.ServiceAnnotations.Labels[stacklabel.Key])) {
-		return
-	}
-	o, digest := b.service(t.ServiceID), readiness.Digest(&t.Spec)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if digest != o.started || report.SlowStart > o.slowStart {
-		o.started, o.slowStart = digest, report.SlowStart
-	}
-}
-
-// unstoredStart returns the change that stores the noted start, once its version has succeeded. o may be nil.
-func (o *observedService) unstoredStart(snap *cluster.Snapshot, svc *cluster.Service) (_ cluster.Change, ok bool) {
-	next, write := cluster.Baseline{ID: svc.ID}, cluster.CreateOf
-	if stored := snap.Baseline(svc.ID); stored != nil {
-		next, write = *stored, cluster.UpdateOf
-	}
-	if o == nil || o.slowStart == next.SlowStart || snap.CheckFeature(cluster.FeatureSlowStart) != nil {
-		return cluster.Change{}, false
-	}
-	next.SlowStart = o.slowStart
-	return write(&next), !readiness.IsUnfinished(svc) && o.started == readiness.Digest(&svc.Spec.TaskTemplate)
 }
 
 // storable returns the baselines without what a feature level lacks.

@@ -88,7 +88,6 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 			if sameStatus(stored.Status, t.Status) {
 				continue
 			}
-			s.d.baselines.noteStart(snap, stored, t)
 			patch := cluster.TaskPatch{Status: &t.Status, Details: storable(snap.FeatureLevel(), t.Details), AppliedAt: now}
 			since := outcome.RunningSince(snap, stored, t.Status)
 			if !since.IsZero() && mayStoreStart() {

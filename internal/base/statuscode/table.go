@@ -62,7 +62,7 @@ var (
 	NoMemory    = code("insufficient memory on %s", `insufficient memory on `)
 )
 
-// Errors of starting tasks that wait for their health check or the baseline. HealthOverdue fails an update.
+// Errors of starting tasks that wait for their health check or the baseline.
 var (
 	NotReadyYet   = code("not ready yet: %s", `^not ready yet: `)
 	NotHealthyYet = code("not healthy yet: %s", `^not healthy yet: `)

@@ -118,17 +118,3 @@ func LateFirstCheck(have container.InspectResponse) time.Duration {
 	}
 	return 0
 }
-
-// SlowStart returns the age of a container that has just become healthy, or 0 if its retries allow twice that.
-func SlowStart(have container.InspectResponse, now time.Time) time.Duration {
-	check := cmp.Or(have.Config.Healthcheck, &container.HealthConfig{})
-	countsAfter, err := time.ParseDuration(have.Config.Labels[labelCountsAfter])
-	if err != nil {
-		countsAfter = max(check.StartPeriod, Interval(check))
-	}
-	allowed := countsAfter + time.Duration(Retries(have)-1)*Interval(check)
-	if age := now.Sub(StartedAt(have)); age > allowed/2 {
-		return age
-	}
-	return 0
-}

@@ -89,8 +89,7 @@ func DependencyStarts(snap *cluster.Snapshot, svc *cluster.Service, now time.Tim
 func startEnd(snap *cluster.Snapshot, t *cluster.Task, declared bool, now time.Time) time.Time {
 	svc, state, cause := snap.Service(t.ServiceID), t.Status.State, statuscode.CauseOf(t)
 	reported := wallclock.Past(tasktime.Reported(t), now)
-	failedCheck := cause == cluster.CauseBadResponse || cause == cluster.CauseReadyTimeout ||
-		Overdue(t) && t.Replaces != "" // only a first start may be that slow
+	failedCheck := cause == cluster.CauseBadResponse || cause == cluster.CauseReadyTimeout
 	isStuck := state == swarm.TaskStatePending && t.Status.Err != "" && cause != cluster.CauseVolumeMoving ||
 		state == swarm.TaskStateReady && IsPaused(svc.UpdateStatus) || t.StartAfter.Sub(t.CreatedAt) >= periodicDelay
 	switch {

@@ -59,10 +59,6 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baselin
 	}
 	urgentRollback := r.Rollback && !mayWait(snap, svc)
 	r.Lenient = !isOfUpdate(snap, svc, t) || urgentRollback
-	if stored := snap.Baseline(svc.ID); stored != nil && !r.Lenient {
-		const margin = 2 // the machine may be busier than at the last start
-		r.HealthGrace = min(margin*stored.SlowStart, r.HealthTimeout).Round(time.Second)
-	}
 	if hasBaseline(t) {
 		r.Expected = b.Expected(snap, t, labels)
 		r.Pending = !r.Lenient && cluster.Before(t.Status.State, swarm.TaskStateReady)
