@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// MountMemory mounts a tmpfs on dir, unless there is one. Since Linux 6.4 its pages are never swapped. A process
-// that may not mount can use a directory that is on a tmpfs already.
+// MountMemory mounts a file system on dir whose pages are never swapped, unless there is one: a tmpfs, or a ramfs where
+// tmpfs lacks that option, as before Linux 6.4. A process that may not mount can use a directory on a tmpfs.
 func MountMemory(dir string) error {
 	mounted, err := isMount(dir)
 	if err != nil {
@@ -18,8 +18,11 @@ func MountMemory(dir string) error {
 	const flags = unix.MS_NOSUID | unix.MS_NODEV // containers inherit them, and a file's mode decides whether it runs
 	if !mounted {
 		err = unix.Mount("miniswarm", dir, "tmpfs", flags, "mode=0700,noswap")
-		if errors.Is(err, unix.EINVAL) {
-			err = unix.Mount("miniswarm", dir, "tmpfs", flags, "mode=0700")
+		if errors.Is(err, unix.EINVAL) { // SELinux cannot label single files of a ramfs
+			err = unix.Mount("miniswarm", dir, "ramfs", flags, "mode=0700,context="+containerFileLabel)
+		}
+		if errors.Is(err, unix.EINVAL) { // the policy has no such label
+			err = unix.Mount("miniswarm", dir, "ramfs", flags, "mode=0700")
 		}
 	}
 	var st unix.Statfs_t

@@ -4,6 +4,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -37,4 +39,33 @@ func TestTheModeDecidesWhetherAFileRuns(t *testing.T) {
 			}
 		})
 	}
+}
+
+// In a user namespace, tmpfs refuses the option noswap, as it does everywhere before Linux 6.4.
+func TestSecretsAreNotSwappedWithoutNoswap(t *testing.T) {
+	need.Root(t)
+	dir := os.Getenv("MOUNT_MEMORY_DIR")
+	if dir == "" {
+		root := []syscall.SysProcIDMap{{Size: 1}}
+		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+		cmd.Env = append(os.Environ(), "MOUNT_MEMORY_DIR="+t.TempDir())
+		cmd.SysProcAttr = &syscall.SysProcAttr{
+			Cloneflags: unix.CLONE_NEWUSER | unix.CLONE_NEWNS, UidMappings: root, GidMappings: root,
+		}
+		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "mounted") {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		return
+	}
+	if err := MountMemory(dir); err != nil {
+		t.Fatal(err)
+	}
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err != nil || int64(st.Type) != unix.RAMFS_MAGIC {
+		t.Fatalf("the file system has the type %#x: %v", st.Type, err)
+	}
+	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o700 {
+		t.Fatalf("others can enter the directory: %v, %v", info, err)
+	}
+	os.Stdout.WriteString("mounted\n")
 }
