@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -46,6 +45,11 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	}
 	if !n.inCluster() {
 		return apierror.Unavailable(apierror.NotInSwarm)
+	}
+	// Not even --force deletes these: it is what a person runs after an init by mistake, to get that cluster back.
+	if dirs := recovery.StrayLogs(n.cfg.StateDir); len(dirs) > 0 {
+		return apierror.Conflict("this node has not left: %s has the secrets of an earlier cluster, and may be its only "+
+			"copy; delete it, or move it elsewhere if you need it, then leave again", strings.Join(dirs, ", "))
 	}
 	m := n.current()
 	if m != nil && m.locked && !force {
@@ -95,10 +99,7 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	if cleanErr != nil {
 		cleanErr = fmt.Errorf("%w; %s", cleanErr, hintLeftovers)
 	}
-	kept, asideErr := recovery.ClearAside(n.cfg.StateDir)
-	for _, dir := range kept {
-		warnOfStrayLog(n.cfg.Logger, dir)
-	}
+	asideErr := os.RemoveAll(filepath.Join(n.cfg.StateDir, recovery.AsideDir))
 	if err := errors.Join(cleanErr, n.discardMembership(), asideErr); err != nil {
 		return fmt.Errorf("the node left, but not everything was cleaned up: %w", err)
 	}
@@ -188,14 +189,10 @@ func (n *Node) clearForNewMembership() error {
 		return err
 	}
 	if dir != "" {
-		warnOfStrayLog(n.cfg.Logger, dir)
+		n.cfg.Logger.Warn("kept an earlier cluster's data", "dir", dir,
+			"todo", "the directory contains secrets: delete it unless you need that cluster (docs/recovery.md)")
 	}
 	return n.deleteState()
-}
-
-func warnOfStrayLog(logger *slog.Logger, dir string) {
-	logger.Warn("kept an earlier cluster's data", "dir", dir,
-		"todo", "the directory contains secrets: delete it unless you need that cluster (docs/recovery.md)")
 }
 
 // deleteState deletes what a former membership or an interrupted attempt has left on disk. state.json goes first:

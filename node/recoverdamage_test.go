@@ -131,9 +131,16 @@ func TestInitKeepsTheLogOfAManagerWithoutItsState(t *testing.T) {
 	_, err = n.Init(t.Context(), swarm.InitRequest{ListenAddr: freePort(t)})
 	must(t, err)
 	aside := filepath.Join(n.cfg.StateDir, recovery.AsideDir, "1")
-	must(t, n.Leave(t.Context(), true)) // as one does after an init by mistake
+	if err := n.Leave(t.Context(), true); errorWith(err, aside) == nil { // as one does after an init by mistake
+		t.Fatalf("leave does not name the secrets that would stay: %v", err)
+	}
 	expectInLog(t, filepath.Join(aside, statedir.RaftDir), aside, "kept")
 	expectInLog(t, filepath.Join(aside, "raft.former"), aside, "kept")
+	must(t, os.Rename(aside, filepath.Join(t.TempDir(), "moved")))
+	must(t, n.Leave(t.Context(), true))
+	if !isGone(filepath.Dir(aside)) {
+		t.Error("secrets are left after leave")
+	}
 }
 
 func TestSecondRecoveryKeepsTheFirstLog(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 // A recovery or a new cluster membership may replace files that hold the only copy of some data. This file keeps them
 // in a subdirectory of the daemon's state directory, for manual recovery.
 
-// AsideDir has numbered directories with files that were in the way, but may still be of use to a person. See
-// [ClearAside].
+// AsideDir has numbered directories with files that were in the way, but may still be of use to a person. Leaving
+// the cluster deletes it.
 const AsideDir = "set-aside"
 
 // newAsideDir creates the next directory in AsideDir.
@@ -70,23 +70,13 @@ func KeepStrayLog(stateDir string) (dir string, err error) {
 	return dir, nil
 }
 
-// ClearAside deletes what the recoveries of a membership have set aside, when the node leaves. It returns the copies of
-// [KeepStrayLog], which stay: a person who has run init by mistake leaves that cluster to get the earlier one back.
-func ClearAside(stateDir string) (kept []string, err error) {
-	parent := filepath.Join(stateDir, AsideDir)
-	entries, err := os.ReadDir(parent)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
+// StrayLogs returns the copies that [KeepStrayLog] has made.
+func StrayLogs(stateDir string) (dirs []string) {
+	entries, _ := os.ReadDir(filepath.Join(stateDir, AsideDir)) // it rarely exists
 	for _, entry := range entries {
-		if dir := filepath.Join(parent, entry.Name()); raftstore.Exists(filepath.Join(dir, statedir.RaftDir)) {
-			kept = append(kept, dir)
-		} else {
-			err = errors.Join(err, os.RemoveAll(dir))
+		if dir := filepath.Join(stateDir, AsideDir, entry.Name()); raftstore.Exists(filepath.Join(dir, statedir.RaftDir)) {
+			dirs = append(dirs, dir)
 		}
 	}
-	if err == nil && len(kept) == 0 {
-		err = os.Remove(parent)
-	}
-	return kept, err
+	return dirs
 }
