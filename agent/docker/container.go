@@ -270,6 +270,9 @@ func limits(t *cluster.Task, x cluster.Extras, node swarm.Resources) container.R
 }
 
 func logConfig(t *cluster.Task) container.LogConfig {
+	if t.OneOff != nil && !t.OneOff.Detached {
+		return container.LogConfig{Type: "none"} // its output, which may be a database dump, is only for its command
+	}
 	if t.Spec.LogDriver == nil {
 		return container.LogConfig{}
 	}

@@ -52,6 +52,9 @@ func testServiceRun(t *testing.T, c *testCluster, from string) {
 		t.Fatalf("the command ended before its first output: %v", err)
 	}
 	expectParts(t, tasks(), "idle.run.")
+	if log := c.miniswarm(t, from, "service", "logs", "--since", "1h", "idle"); strings.TrimSpace(log) != "" {
+		t.Errorf("the service's log has the output of attached tasks: %.200q", log)
+	}
 	expectParts(t, c.miniswarm(t, from, "service", "ls", "--filter", "name=idle"), " 0/0 ")
 	kill()
 	<-done

@@ -24,6 +24,8 @@ type Subject struct {
 // includes reports whether the log of a task is part of the logs.
 func (s Subject) includes(t *cluster.Task) bool {
 	switch {
+	case s.Kind != cluster.KindTask && isAttached(t):
+		return false
 	case s.Stack != "":
 		return s.inStack(t.ServiceAnnotations)
 	case s.Kind == cluster.KindService:
@@ -74,10 +76,13 @@ func (s Subject) tasks(snap *cluster.Snapshot) (tasks []*cluster.Task) {
 	case s.Kind == cluster.KindService:
 		tasks = slices.AppendSeq(slices.Collect(snap.TasksOfService(s.ID)), snap.OneOffs(s.ID))
 	case snap.Task(s.ID) != nil:
-		tasks = append(tasks, snap.Task(s.ID))
+		return []*cluster.Task{snap.Task(s.ID)}
 	}
-	return tasks
+	return slices.DeleteFunc(tasks, isAttached)
 }
+
+// isAttached reports whether a task's output goes only to its 'service run', so that it has no log.
+func isAttached(t *cluster.Task) bool { return t.OneOff != nil && !t.OneOff.Detached }
 
 // hasReached reports whether a task is on a node and has come as far as a state.
 func hasReached(t *cluster.Task, state swarm.TaskState) bool {
