@@ -8,12 +8,18 @@ import (
 // FeatureAccess is needed of managers that enforce the permissions of keys and keep the audit log.
 var FeatureAccess = Feature{Level: 3, Name: "keys with restricted access"}
 
+// FeatureGrantKey is what [Grant.Key] needs.
+var FeatureGrantKey = Feature{Level: 10, Name: "a new deploy key or read-only key"}
+
 // Grant has the permissions of a deploy key or read-only key: what the holder of that ssh key may do. It is immutable.
 type Grant struct {
 	// ID distinguishes grants that reuse a name. After a change of permissions it is "ORIGIN.NEW", see [Grant.Origin].
 	ID      string    `json:",omitempty"`
 	Name    string    `json:",omitempty"`
 	Created time.Time `json:",omitzero"`
+	// Key is the SHA-256 fingerprint of the grant's SSH key. A grant from before 0.11 has none, and serves every line
+	// of authorized_keys that names no key either.
+	Key string `json:",omitempty"`
 	// Read allows to look at the whole cluster, and Logs to read the logs of all services as well.
 	Read bool `json:",omitempty"`
 	Logs bool `json:",omitempty"`

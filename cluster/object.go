@@ -213,6 +213,9 @@ type Service struct {
 	// GuardAuthors says who has set each access restriction. An entry outlasts its restriction, because a rollback may
 	// bring the restriction back.
 	GuardAuthors GuardAuthors `json:",omitempty"`
+	// FileRestrictions has the access restrictions and host addresses that the service has got from a Compose file, with
+	// their values. A later file may remove only these.
+	FileRestrictions []string `json:",omitempty"`
 	// WaitsForData makes a leader of 0.10 keep a single replica with its anonymous volumes and writable files.
 	WaitsForData bool `json:",omitempty"`
 	// CountInFile is set if the Compose file that has last deployed the service has a replica count.

@@ -5,6 +5,9 @@ import "maps"
 // FeatureGuardAuthors is what [Service.GuardAuthors] needs.
 var FeatureGuardAuthors = Feature{4, "recording who has set a guard"}
 
+// FeatureFileRestrictions is what [Service.FileRestrictions] needs.
+var FeatureFileRestrictions = Feature{10, "recording the access restrictions of a Compose file"}
+
 // GuardAuthor says who has set an access restriction ("guard" in stored names): a domain's basic auth or IP allowlist.
 // Empty means an administrator.
 type GuardAuthor string

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/docker/docker/client"
@@ -47,7 +48,8 @@ func accessCommand(e *cmdenv.Env) *cli.Command {
 			},
 			auditLogCommand(e),
 			{
-				Name: "serve", Usage: "Proxy the API with a grant's permissions (run by sshd)", ArgsUsage: "NAME",
+				Name: "serve", Usage: "Proxy the API with a grant's permissions (run by sshd)",
+				ArgsUsage: "NAME [FINGERPRINT]",
 				UsageText: "miniswarm access serve ci",
 				Flags:     []cli.Flag{&cli.StringFlag{Name: "socket", Usage: "Path of the daemon's socket"}},
 				Action:    func(c *cli.Context) error { return serveGrant(e, c) },
@@ -73,7 +75,7 @@ func grantFlags() []cli.Flag {
 			Name: "max-bytes", Usage: "Storage quota for images and files pushed with this key",
 			Value: units.BytesSize(grants.DefaultMaxBytes),
 		},
-		&cli.BoolFlag{Name: "replace", Usage: "Replace the permissions of an existing grant"},
+		&cli.BoolFlag{Name: "replace", Usage: "Replace the permissions or the key of an existing grant"},
 	}
 }
 
@@ -138,6 +140,18 @@ func createGrant(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	if err != nil {
 		return err
 	}
+	if key != nil {
+		all, err := daemonclient.Read[[]cluster.Grant](c.Context, cl, api.Grants, nil)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(all, func(old cluster.Grant) bool { return old.Name == g.Name && old.Key == "" }) {
+			g.Key = ssh.FingerprintSHA256(key)
+		}
+		if err := checkOnlyLine(authorizedKeysFiles(), key, serveArguments(g)); err != nil {
+			return err
+		}
+	}
 	body, err := daemonclient.Do(c.Context, cl, api.CreateGrant.Method(), api.CreateGrant.Path(),
 		api.GrantRequest{Grant: g, Replace: c.Bool("replace")})
 	if err != nil {
@@ -150,6 +164,8 @@ func createGrant(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	switch {
 	case a.Before == nil:
 		fmt.Fprintf(e.Stderr, "Created the grant %s: %s\n", g.Name, grants.Flags(a.Grant))
+	case a.Before.Key != a.Grant.Key:
+		fmt.Fprintf(e.Stderr, "Revoked the old key of the grant %s. The new one has: %s\n", g.Name, grants.Flags(a.Grant))
 	case a.Before.ID == a.Grant.ID:
 		fmt.Fprintf(e.Stderr, "The grant %s already exists: %s\n", g.Name, grants.Flags(a.Grant))
 	default:
@@ -159,8 +175,12 @@ func createGrant(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	if key == nil {
 		return nil
 	}
+	if a.Grant.Key == "" {
+		fmt.Fprintln(e.Stderr, "This grant is from before 0.11, and all its keys keep working. To revoke them, "+
+			"run 'miniswarm access rm' and create it again.")
+	}
 	fmt.Fprintln(e.Stderr, "On a manager, add this line to ~/.ssh/authorized_keys of a user who may use the daemon.\n"+
-		"Remove any other line with the same key: sshd takes the first.")
+		"On other machines than this one, first remove any other line with the same key: sshd takes the first.")
 	_, err = fmt.Fprintln(e.Stdout, authorizedKeysLine(key, serveCommand(a), "miniswarm-access-"+g.Name))
 	return err
 }
@@ -168,11 +188,16 @@ func createGrant(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 // serveCommand returns the forced command for a key's line in authorized_keys. It depends neither on PATH nor on
 // environment variables.
 func serveCommand(a api.GrantResponse) string {
-	command := shellword.Of(cmp.Or(a.Program, "/usr/bin/miniswarm")) + " access serve " + a.Grant.Name
+	command := shellword.Of(cmp.Or(a.Program, "/usr/bin/miniswarm")) + serveArguments(a.Grant)
 	if a.Socket != "" && "unix://"+a.Socket != daemonclient.DefaultHost {
 		command += " --socket " + shellword.Of(a.Socket)
 	}
 	return command
+}
+
+// serveArguments returns the part of a forced command that selects a grant.
+func serveArguments(g cluster.Grant) string {
+	return strings.TrimSuffix(" access serve "+g.Name+" "+g.Key, " ")
 }
 
 func listGrants(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
@@ -199,8 +224,6 @@ func removeGrants(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 			continue
 		}
 		fmt.Fprintln(e.Stdout, name)
-		fmt.Fprintf(e.Stderr, "Delete its lines from authorized_keys too: they would work for a new grant named %s.\n",
-			name)
 	}
 	return errors.Join(failed...)
 }
@@ -208,7 +231,7 @@ func removeGrants(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 // serveGrant serves the SSH session of a deploy key or read-only key. It ignores everything that the key's holder could
 // set: both the SSH command and MINISWARM_HOST.
 func serveGrant(e *cmdenv.Env, c *cli.Context) error {
-	if c.NArg() != 1 {
+	if c.NArg() != 1 && c.NArg() != 2 {
 		return clikit.UsageError(
 			"miniswarm access serve needs the name of a grant, as in the line that 'access create' prints",
 		)
@@ -218,5 +241,5 @@ func serveGrant(e *cmdenv.Env, c *cli.Context) error {
 			"ssh://USER@HOST COMMAND'")
 	}
 	socket := cmp.Or(c.String("socket"), strings.TrimPrefix(daemonclient.DefaultHost, "unix://"))
-	return relay.Run(c.Context, socket, c.Args().First(), e.Stdin, screen.Raw(e.Stdout))
+	return relay.Run(c.Context, socket, c.Args().First(), c.Args().Get(1), e.Stdin, screen.Raw(e.Stdout))
 }

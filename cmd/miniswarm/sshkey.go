@@ -1,10 +1,15 @@
 package main
 
 import (
+	"bytes"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"golang.org/x/crypto/ssh"
@@ -73,4 +78,42 @@ func keyBlockAsLine(text string) string {
 func authorizedKeysLine(key ssh.PublicKey, command, comment string) string {
 	return fmt.Sprintf(`restrict,command="%s" %s %s`, strings.ReplaceAll(command, `"`, `\"`),
 		strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key))), comment)
+}
+
+// authorizedKeysFiles returns the files that may get a key's line or precede it: the one that standard output is
+// redirected to, and those of this user, and of the one who has run sudo.
+func authorizedKeysFiles() (files []string) {
+	home, _ := os.UserHomeDir() // without one, the files are not found
+	homes := []string{home}
+	if u, err := user.Lookup(os.Getenv("SUDO_USER")); err == nil {
+		homes = append(homes, u.HomeDir)
+	}
+	for _, home := range homes {
+		file := filepath.Join(home, ".ssh", "authorized_keys")
+		files = append(files, file, file+"2")
+	}
+	if output, err := filepath.EvalSymlinks("/dev/stdout"); err == nil {
+		files = append(files, output)
+	}
+	return files
+}
+
+// checkOnlyLine refuses a key that has a line in one of the files, unless its forced command has these arguments. sshd
+// uses the first line that matches, so the key could have a shell, or another grant.
+func checkOnlyLine(files []string, key ssh.PublicKey, arguments string) error {
+	servesGrant := regexp.MustCompile(`^command=".*` + regexp.QuoteMeta(arguments) + `( --socket .*)?"$`).MatchString
+	for _, file := range files {
+		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		data, _ := os.ReadFile(file) // under sudo -u, the caller's file is unreadable
+		for i, line := range bytes.Split(data, []byte("\n")) {
+			other, _, options, _, err := ssh.ParseAuthorizedKey(line)
+			if err == nil && bytes.Equal(other.Marshal(), key.Marshal()) && !slices.ContainsFunc(options, servesGrant) {
+				return fmt.Errorf("line %d of %s already has this key, and sshd would use it instead of the grant's line: "+
+					"delete that line, or create another key with 'ssh-keygen -f NAME'", i+1, file)
+			}
+		}
+	}
+	return nil
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -79,4 +81,42 @@ func FuzzParsePublicKey(f *testing.F) {
 			t.Errorf("%q has the options %q: %v", line, options, err)
 		}
 	})
+}
+
+func TestAKeyWithAnotherLineIsRefused(t *testing.T) {
+	key, err := parsePublicKey([]byte(publicKey))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const arguments = " access serve ci SHA256:a+b"
+	line := func(command string) string { return authorizedKeysLine(key, "/usr/bin/miniswarm"+command, "comment") }
+	for text, refused := range map[string]bool{
+		"":                               false,
+		"# " + publicKey:                 false,
+		line(arguments):                  false,
+		`from="::1",` + line(arguments):  false,
+		line(arguments + " --socket /s"): false,
+
+		"damaged\n" + publicKey + " me":     true,
+		"restrict " + publicKey:             true,
+		line(arguments) + "\n" + publicKey:  true,
+		line(" access serve ci"):            true,
+		line(" access serve qa SHA256:a+b"): true,
+		line(arguments + "; sh"):            true,
+	} {
+		for _, name := range []string{"authorized_keys", "authorized_keys2"} {
+			home := t.TempDir()
+			t.Setenv("HOME", home)
+			t.Setenv("SUDO_USER", "")
+			if err := os.Mkdir(filepath.Join(home, ".ssh"), 0o700); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.WriteFile(filepath.Join(home, ".ssh", name), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if err := checkOnlyLine(authorizedKeysFiles(), key, arguments); (err != nil) != refused {
+				t.Errorf("%s with %q: %v", name, text, err)
+			}
+		}
+	}
 }

@@ -10,7 +10,8 @@ const (
 	// StackAccess responds with 403 if a key may not deploy the stack, or with ?remove=true not remove all its
 	// services.
 	StackAccess Route = "GET /miniswarm/stacks/{id}/access"
-	// ServeGrant upgrades the connection to one on which only the grant's requests are served.
+	// ServeGrant upgrades the connection to one on which only the grant's requests are served. ?key is the
+	// fingerprint in the line of authorized_keys.
 	ServeGrant Route = "POST /miniswarm/access/grants/{name}/serve"
 	// AsGrant precedes the path of a grant's request that a manager forwards. An older leader responds with 404.
 	AsGrant Route = " /miniswarm/access/as/{grant}/"

@@ -35,7 +35,7 @@ func (g gate) serve(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	grant, err := grants.Named(snap, r.PathValue("name"))
+	grant, err := grants.ForKey(snap, r.PathValue("name"), r.URL.Query().Get("key"))
 	if err != nil {
 		return err
 	}

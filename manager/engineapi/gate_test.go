@@ -25,11 +25,14 @@ func (w *world) grant(g cluster.Grant) *world {
 	w.control.inTouch = true
 	w.control.mu.Unlock()
 	must[api.GrantResponse](w, http.StatusOK, "POST", api.CreateGrant.Path(), api.GrantRequest{Grant: g})
-	return w.throughRelay(g.Name)
+	return w.throughLine(g.Name, g.Key)
 }
 
 // throughRelay returns the world in which every connection is made by the relay of a grant.
-func (w *world) throughRelay(name string) *world {
+func (w *world) throughRelay(name string) *world { return w.throughLine(name, "") }
+
+// throughLine is throughRelay for a line of authorized_keys with a key's fingerprint.
+func (w *world) throughLine(name, key string) *world {
 	var relays sync.WaitGroup
 	w.t.Cleanup(relays.Wait)
 	holder := *w
@@ -38,7 +41,7 @@ func (w *world) throughRelay(name string) *world {
 			client, sshd := net.Pipe()
 			relays.Go(func() {
 				defer sshd.Close()
-				_ = relay.Run(w.t.Context(), w.socket, name, sshd, sshd) // the client sees the end of its connection
+				_ = relay.Run(w.t.Context(), w.socket, name, key, sshd, sshd) // the client sees the connection end
 			})
 			return client, nil
 		},

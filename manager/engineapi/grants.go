@@ -57,9 +57,13 @@ func createGrant(c Manager, w http.ResponseWriter, r *http.Request, req api.Gran
 	g.Created = time.Now().UTC()
 	var response api.GrantResponse
 	_, err = c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		g := g
 		before, _ := grants.Named(snap, g.Name) // nil for a new one
 		if g.ID = id; before != nil {
 			g.ID = before.Origin() + "." + id
+			if before.Key == "" || g.Key == "" { // the lines of a grant without a key must keep working
+				g.Key = before.Key
+			}
 		}
 		switch response = (api.GrantResponse{Grant: g, Before: before}); {
 		case before == nil && req.Replace:
@@ -68,9 +72,12 @@ func createGrant(c Manager, w http.ResponseWriter, r *http.Request, req api.Gran
 		case before != nil && grants.Same(*before, g):
 			response.Grant = *before
 			return &cluster.Txn{}, nil
+		case before != nil && !req.Replace && before.Key != g.Key:
+			return nil, apierror.Conflict("the grant %s belongs to another key: choose another name, "+
+				"or add --replace to revoke that key", g.Name)
 		case before != nil && !req.Replace:
 			return nil, apierror.Conflict("the grant %s exists and allows something else, as 'miniswarm access ls' "+
-				"shows; to change it for all its keys, add --replace", g.Name)
+				"shows; to change it, add --replace", g.Name)
 		}
 		return &cluster.Txn{Time: g.Created, Changes: []cluster.Change{grants.Set(snap, g.Name, &g)}}, nil
 	})

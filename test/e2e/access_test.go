@@ -35,6 +35,23 @@ func TestAKeyDeploysOnlyItsStack(t *testing.T) {
 	if out, _ := c.Output(t.Context(), "vm1", "ssh", "dev", "id"); strings.Contains(out, "uid=") {
 		t.Errorf("the key has a shell: %s", out)
 	}
+
+	// The key has leaked. Its line stays in the file, before that of its successor.
+	c.miniswarm(t, "vm1", "access", "rm", "dev")
+	c.shell(t, `cd /run/keys; ssh-keygen -q -t ed25519 -N '' -f next
+"$1" access create dev --deploy staging --ssh-key next.pub >>user.pub`, c.binary)
+	if out, err := withKey("stack ps staging"); err == nil || !strings.Contains(fmt.Sprint(out, err), "revoked") {
+		t.Errorf("the revoked key: %v\n%s", err, out)
+	}
+	c.miniswarm(t, "vm1", "--host", "ssh://next", "stack", "ps", "staging")
+	// This key has a shell, by a line in the file to which the output goes.
+	out, err := c.Output(t.Context(), "vm1", "sh", "-ec", `cd /run/keys; ssh-keygen -y -f user >shell.pub
+"$0" access create shell --read --ssh-key shell.pub 2>&1 >>user.pub`, c.binary)
+	if err == nil || !strings.Contains(out, "line 1 of /run/keys/user.pub") ||
+		strings.Contains(c.miniswarm(t, "vm1", "access", "ls"), "shell") {
+		t.Errorf("a key with another line has got a grant: %v\n%s", err, out)
+	}
+
 	c.followCIRecipe(t)
 	expectParts(t, c.miniswarm(t, "vm1", "access", "log"), "key dev", "refused", "staging_web", "key ci")
 }

@@ -93,6 +93,16 @@ func Named(snap *cluster.Snapshot, name string) (*cluster.Grant, error) {
 		"the cluster has no grant named %.80q; an administrator can list grants with 'miniswarm access ls'", name)
 }
 
+// ForKey returns the grant for a line of authorized_keys. key is the fingerprint in the line, or "" if it has none.
+func ForKey(snap *cluster.Snapshot, name, key string) (*cluster.Grant, error) {
+	g, err := Named(snap, name)
+	if err == nil && g.Key != key {
+		return nil, apierror.New(http.StatusForbidden, "this key was revoked: the grant %s belongs to another key, or "+
+			"to a newer line of authorized_keys; an administrator can delete this line", name)
+	}
+	return g, err
+}
+
 // WithID returns the grant with that id, or the error for its holder.
 func WithID(snap *cluster.Snapshot, id string) (*cluster.Grant, error) {
 	if id == Discovery.ID {
@@ -107,7 +117,7 @@ func WithID(snap *cluster.Snapshot, id string) (*cluster.Grant, error) {
 		"an administrator has just removed or changed this key's permissions; run the command again"))
 }
 
-// Same reports whether two clean grants allow the same.
+// Same reports whether two clean grants allow the same to the same key.
 func Same(a, b cluster.Grant) bool {
 	a.ID, a.Created = b.ID, b.Created
 	return reflect.DeepEqual(a, b)

@@ -13,6 +13,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"sync"
 	"time"
 
@@ -31,8 +32,8 @@ const (
 )
 
 // Run relays between the client's streams and the daemon's socket, until the daemon closes the connection. A read of in
-// may outlast it.
-func Run(ctx context.Context, socket, grant string, in io.Reader, out io.Writer) error {
+// may outlast it. key is the fingerprint in the line of authorized_keys, or "" if it has none.
+func Run(ctx context.Context, socket, grant, key string, in io.Reader, out io.Writer) error {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 	if err != nil {
 		return refuse(ctx, in, out, apierror.Unavailable("logged in over SSH, but cannot reach the daemon: %v; "+
@@ -41,7 +42,7 @@ func Run(ctx context.Context, socket, grant string, in io.Reader, out io.Writer)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	stream, err := restrict(conn, grant)
+	stream, err := restrict(conn, grant, key)
 	if err != nil {
 		return refuse(ctx, in, out, err)
 	}
@@ -56,9 +57,9 @@ func Run(ctx context.Context, socket, grant string, in io.Reader, out io.Writer)
 }
 
 // restrict returns the connection once the daemon has confirmed that it has only the rights of the grant.
-func restrict(conn net.Conn, grant string) (*upgrade.Conn, error) {
+func restrict(conn net.Conn, grant, key string) (*upgrade.Conn, error) {
 	_ = conn.SetDeadline(time.Now().Add(responseTimeout))
-	req := upgrade.NewRequest(api.ServeGrant.Method(), "miniswarm", api.ServeGrant.Path(grant))
+	req := upgrade.NewRequest(api.ServeGrant.Method(), "miniswarm", api.ServeGrant.URL(url.Values{"key": {key}}, grant))
 	stream, refusal, err := upgrade.Ask(conn, req, protocol)
 	if err != nil {
 		return nil, fmt.Errorf("ask the daemon for the grant %s: %w", grant, err)

@@ -45,7 +45,7 @@ func TestNothingPassesWithoutAConfirmation(t *testing.T) {
 			after <- rest
 		}()
 		var out strings.Builder
-		err = Run(t.Context(), socket, "ci", strings.NewReader("GET /swarm HTTP/1.1\r\nHost: x\r\n\r\n"), &out)
+		err = Run(t.Context(), socket, "ci", "", strings.NewReader("GET /swarm HTTP/1.1\r\nHost: x\r\n\r\n"), &out)
 		if rest := <-after; err == nil || len(rest) > 0 {
 			t.Errorf("%d %s: %v; the daemon got %q", c.status, c.body, err, rest)
 		}

@@ -53,7 +53,9 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Cluster.VolumeOwners": cluster.FeatureAccess,
 	"cluster.Image.PushedBy":       cluster.FeatureAccess,
 
-	"cluster.Service.GuardAuthors": cluster.FeatureGuardAuthors,
+	"cluster.Service.GuardAuthors":     cluster.FeatureGuardAuthors,
+	"cluster.Service.FileRestrictions": cluster.FeatureFileRestrictions,
+	"cluster.Grant.Key":                cluster.FeatureGrantKey,
 
 	"cluster.OutdatedVolume.Unrestored": cluster.FeatureUnrestored,
 
