@@ -2,6 +2,8 @@ package orchestrator
 
 import (
 	"cmp"
+	"github.com/miniswarm/miniswarm/internal/https/restriction"
+	"github.com/miniswarm/miniswarm/internal/image/imagename"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -111,15 +113,11 @@ func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, 
 		did = statuscode.RolledBack.Text()
 		status.State = swarm.UpdateStateRollbackStarted
 		failed := *c
-		c.Spec = settings.KeepScaled(*c.PreviousSpec, &failed.Spec)
-		c.Spec.Labels, _ = settings.RestrictionsAfterRollback(c.Spec.Labels, failed.Spec.Labels)
-		c.Spec.Labels = volumeplace.GroupAfterRollback(c.Spec.Labels, failed.Spec.Labels)
-		c.Spec.Labels = hostdata.Inherit(&c.Spec, failed.Spec.Labels)
+		RestorePreviousSpec(c)
 		note = dropTakenDomains(snap, c)
 		note += dropRestrictedPaths(snap, &failed, c)
 		note += proxyPortsNote(snap, c)
 		details.RolledBack, details.Why = true, why+note
-		c.SpecVersion, c.RegistryAuth = c.PreviousSpecVersion, c.PreviousRegistryAuth
 		c.PreviousSpec, c.PreviousSpecVersion, c.PreviousRegistryAuth = nil, swarm.Version{}, ""
 	default:
 		// Without a previous spec there is nothing to roll back to. Swarm leaves such an update "updating" for ever.
@@ -127,4 +125,23 @@ func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, 
 	}
 	status.Message = did + " " + why + note
 	statuscode.SetUpdate(snap, c, status, details)
+}
+
+// RestorePreviousSpec exchanges the current and the previous spec of a service, which must have one. A rollback never
+// widens access, and keeps the newer login for the same registry, because the earlier one may have expired.
+func RestorePreviousSpec(s *cluster.Service) {
+	was := *s
+	s.Spec = settings.KeepScaled(*was.PreviousSpec, &was.Spec)
+	s.Spec.Labels, _ = settings.RestrictionsAfterRollback(s.Spec.Labels, was.Spec.Labels)
+	s.Spec.Labels = volumeplace.GroupAfterRollback(s.Spec.Labels, was.Spec.Labels)
+	s.Spec.Labels = hostdata.Inherit(&s.Spec, was.Spec.Labels)
+	keptPorts := restriction.KeepHostAddresses(&s.Spec, restriction.Ports(&was.Spec), nil, nil)
+	if was.RegistryAuth == "" || !imagename.SameRegistry(&was.Spec, &s.Spec) {
+		s.RegistryAuth = was.PreviousRegistryAuth
+	}
+	s.SpecVersion = was.PreviousSpecVersion
+	if len(keptPorts) > 0 || s.RegistryAuth != was.PreviousRegistryAuth {
+		s.SpecVersion = was.Version // all tasks of one version have the same ports and login
+	}
+	s.PreviousSpec, s.PreviousSpecVersion, s.PreviousRegistryAuth = &was.Spec, was.SpecVersion, was.RegistryAuth
 }

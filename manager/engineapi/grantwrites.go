@@ -50,20 +50,21 @@ func byAdministrator(r *http.Request) admit.Request {
 	}
 }
 
-// admittedSpec authorizes a spec before its other checks, and adds the access restrictions that a deploy key has
-// omitted. It returns notes about them. old is nil for a new service.
+// admittedSpec authorizes a spec before its other checks, and adds the access restrictions that its sender may not
+// omit. It returns notes about them. old and hasAddresses are as for [admit.KeepClosed].
 func admittedSpec(
-	r *http.Request, snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service,
+	r *http.Request, snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service, hasAddresses bool,
 ) (notes []string, err error) {
 	badLabel := specs.CheckRestrictions(*spec, old)
+	notes = admit.KeepClosed(snap, spec, old, hasAddresses)
 	asked := &cluster.Service{Service: swarm.Service{Spec: *spec}}
 	g := caller.Of(r.Context()).Grant
 	if g == nil {
-		return byAdministrator(r).Takeovers(snap, old, asked), badLabel
+		return append(notes, byAdministrator(r).Takeovers(snap, old, asked)...), badLabel
 	}
-	notes, err = admit.Spec(snap, g, asked, old, r.Header.Values(api.HeaderRestrict))
+	ofKey, err := admit.Spec(snap, g, asked, old, r.Header.Values(api.HeaderRestrict))
 	*spec = asked.Spec
-	return notes, cmp.Or(err, badLabel)
+	return append(notes, ofKey...), cmp.Or(err, badLabel)
 }
 
 // admitControl is the Manager of a request that may write. No endpoint has another way to change a stack.
@@ -123,7 +124,7 @@ func admitIn(sim *dryrun.Simulation, r *http.Request) (pulls *[]admit.Pull) {
 		return result.Changes, err
 	}
 	sim.AdmitSpec = func(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) ([]string, error) {
-		return admittedSpec(r, snap, spec, old)
+		return admittedSpec(r, snap, spec, old, true) // Docker's CLI has no dry runs
 	}
 	if g := caller.Of(r.Context()).Grant; g != nil {
 		sim.LabelsOf = func(name string) map[string]string {

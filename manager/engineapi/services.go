@@ -3,6 +3,7 @@ package engineapi
 import (
 	"crypto/rand"
 	"encoding/hex"
+	"github.com/miniswarm/miniswarm/internal/access/admit"
 	"net/http"
 	"reflect"
 	"slices"
@@ -114,11 +115,12 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 	var ofCluster []string
 	_, err = c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		ofCluster = specs.BalanceWarnings(snap, spec)
-		resolved, changes, err := specs.Resolve(snap, spec, c.IDs())
+		allowed := spec
+		restrictionNotes, err := admittedSpec(r, snap, &allowed, nil, isPartOfRelease(r))
 		if err != nil {
 			return nil, err
 		}
-		restrictionNotes, err := admittedSpec(r, snap, &resolved, nil)
+		resolved, changes, err := specs.Resolve(snap, allowed, c.IDs())
 		if err != nil {
 			return nil, err
 		}
@@ -139,6 +141,7 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 		}
 		svc := &cluster.Service{RegistryAuth: r.Header.Get(headerRegistryAuth)}
 		svc.ID, svc.Spec = id, resolved
+		svc.FileRestrictions = admit.FileRestrictions(snap, &spec, nil, nil)
 		svc.WaitsForData = replicadata.WaitsByDefault(snap, svc)
 		jobs.StartRun(svc)
 		ofCluster = append(ofCluster, specs.DomainWarnings(snap, resolved, nil)...)
@@ -210,11 +213,12 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		if err != nil {
 			return nil, err
 		}
-		resolved, changes, err := specs.Resolve(snap, spec, c.IDs())
+		allowed := spec
+		restrictionNotes, err := admittedSpec(r, snap, &allowed, svc, isPartOfRelease(r))
 		if err != nil {
 			return nil, err
 		}
-		restrictionNotes, err := admittedSpec(r, snap, &resolved, svc)
+		resolved, changes, err := specs.Resolve(snap, allowed, c.IDs())
 		if err != nil {
 			return nil, err
 		}
@@ -232,12 +236,13 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		if rollback == "previous" {
 			if err = specs.RollBack(&next); err == nil {
 				err = specs.CheckDomains(snap, next.Spec, svc)
-				restrictionNotes = rules.KeptByRollback(svc.Spec, svc.PreviousSpec.Labels)
+				restrictionNotes = rules.KeptByRollback(svc.Spec, *svc.PreviousSpec)
 			}
 		} else {
 			if err := specs.CheckFurtherReplicas(snap, resolved, svc, asksIfEmpty(r.Context(), c)); err != nil {
 				return nil, err
 			}
+			next.FileRestrictions = admit.FileRestrictions(snap, &spec, svc, r.Header.Values(api.HeaderRestrict))
 			err = specs.Update(&next, resolved, version, creds)
 			specs.Redeploy(snap, &next, svc, time.Now())
 		}
@@ -251,9 +256,8 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		if err != nil {
 			return nil, err
 		}
-		ofChange = specs.WidenedPorts(svc.Spec.EndpointSpec, next.Spec.EndpointSpec)
+		ofChange = specs.WidenedPorts(svc.Spec, next.Spec)
 		if rollback != "previous" {
-			ofChange = append(ofChange, specs.WidenedByRollback(svc.Spec.EndpointSpec, next.Spec)...)
 			ofChange = append(ofChange, specs.ScaledOtherwise(asked, next.Spec)...)
 		}
 		ofChange = append(ofChange, specs.HostModeWarnings(svc, next.Spec)...)

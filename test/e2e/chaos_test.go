@@ -123,6 +123,7 @@ type chaos struct {
 	played                    chaosScript
 	step                      *stepState
 	facts                     chaosFacts // after the last step
+	closedAt                  time.Time  // of the service "private"; zero while it is open
 	writes, requests, advised int
 
 	mu         sync.Mutex
@@ -247,6 +248,7 @@ func (c *chaos) deployFirst(ctx context.Context) {
 
 func (c *chaos) playStep(ctx context.Context, step chaosStep) {
 	c.step = &stepState{events: step, unsaved: map[string]period{}, abandoned: map[string]period{}}
+	defer c.watchClosed(ctx, step)()
 	c.monitor.beginStep()
 	c.site.beginStep(step)
 	checkVisits := c.startVisits()

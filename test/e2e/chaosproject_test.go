@@ -100,6 +100,11 @@ services:
     labels: {version: "<<.Prime>>"}
     ports: ["8080:8000"]
     deploy: {replicas: 4, labels: {note: "<<.Note>>"}}
+  private:
+    image: <<.Registry>>/witness:1
+    labels: {version: "<<.Prime>>"}
+    ports: ["8070:8000"]
+    deploy: {update_config: {monitor: 1ms}, labels: {miniswarm.domain: "private.test:8000"}}
   migrate:
     build: site-<<.Site>>
     command: migrate <<if eq .Mistake "migration">>1<<else>>0<<end>>

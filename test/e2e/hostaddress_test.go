@@ -80,4 +80,27 @@ services:
 	if err == nil {
 		t.Error("the port was also published on all addresses")
 	}
+
+	// Release 1 and this file have the port on all addresses, but the flags have bound it.
+	c.miniswarm(t, "vm1", "service", "update", "--detach", "--publish-rm", "8000",
+		"--publish-add", "127.0.0.1:8090:8000", "shop_web")
+	staysBound := func() {
+		t.Helper()
+		eventually(t, "the port is bound", stepTimeout, func() error {
+			return contains(c.miniswarm(t, "vm1", "service", "ls"), "127.0.0.1:8090->8000/tcp")
+		})
+		opens("vm1", "get", "http://127.0.0.1:8090")
+		opens("vm1", "get", "http://127.0.0.1:8080")
+		closed("vm4", c.addr("vm1", 8080), c.addr("vm1", 8090))
+	}
+	c.waitUpdateState(t, "shop_web", swarm.UpdateStateCompleted)
+	c.miniswarm(t, "vm1", "service", "rollback", "--detach", "shop_web")
+	staysBound()
+	c.miniswarm(t, "vm1", "stack", "rollback", "--detach", "shop", "1")
+	staysBound()
+	deploy(`"127.0.0.1:8080:8000"`)
+	staysBound()
+	deploy(`"8080:8000"`) // the file had the address
+	opens("vm4", "get", "http://"+c.addr("vm1", 8080))
+	closed("vm4", c.addr("vm1", 8090))
 }

@@ -73,6 +73,14 @@ func TestPrivateRegistries(t *testing.T) {
 				t.Errorf("both tags have the digest %s; service update printed %s", digest, out)
 			}
 
+			// The previous version has the old password, and no node has its image any more.
+			for _, host := range []string{"vm1", "vm2", "vm3"} {
+				c.docker(t, host, "container", "prune", "--force")
+				c.docker(t, host, "rmi", p.addr+"/private@"+digest)
+			}
+			c.docker(t, "vm1", "service", "rollback", "--detach", service)
+			p.expectPinned(t, c, service, "1")
+
 			// Without credentials the command warns, and the tasks report why they cannot run.
 			none := p.image("none")
 			create := "docker -H unix:///run/miniswarm.sock service create --detach --name other " + none + " 2>&1"

@@ -138,6 +138,14 @@ services:
 	run(true, ours+deploy("other", "renamed", "1", ownList))
 	run(true, ours+"stack rm other")
 
-	run(true, "miniswarm "+deploy("staging", "web", "3", ""), "no longer protected by --domain-password")
+	for _, administrator := range []string{"miniswarm ", "docker --host unix:///run/miniswarm.sock ", "miniswarm "} {
+		run(true, administrator+strings.Replace(deploy("staging", "web", "3", ""), "--detach=false", "-d", 1), kept)
+		isClosed()
+	}
+	run(true, "docker --host unix:///run/miniswarm.sock service update -d --label-rm miniswarm.domain.password "+
+		"staging_web", "no longer protected by --domain-password")
+	run(true, "miniswarm "+deploy("staging", "web", "3", ownList))
+	expectStatusOf("", 403)
+	run(true, "miniswarm "+deploy("staging", "web", "3", ""), "no longer protected by --domain-allow")
 	expectStatusOf("", 200)
 }

@@ -57,13 +57,15 @@ func SameRepository(a, b string) bool {
 	return repository != "" && repository == imagename.Repository(b)
 }
 
-// checkRegistryImage removes registry credentials that were given for another repository. If the image is new to the
-// stack, it adds it to [Result.Pulls].
+// checkRegistryImage replaces registry credentials that were given for another repository by those that the stack has
+// for this one, if any. If the image is new to the stack, it adds it to [Result.Pulls].
 func (az *authorizer) checkRegistryImage(stack string, next *cluster.Service) {
 	image := containerOf(&next.Spec).Image
-	isGiven := next.RegistryAuth == az.login
+	isGiven, stored := next.RegistryAuth == az.login, ""
 	given := func(spec *swarm.ServiceSpec, login string) {
-		isGiven = isGiven || spec != nil && login == next.RegistryAuth && SameRepository(containerOf(spec).Image, image)
+		if spec != nil && SameRepository(containerOf(spec).Image, image) {
+			isGiven, stored = isGiven || login == next.RegistryAuth, cmp.Or(stored, login)
+		}
 	}
 	if old := az.snap.Service(next.ID); old != nil {
 		given(&old.Spec, old.RegistryAuth)
@@ -75,7 +77,7 @@ func (az *authorizer) checkRegistryImage(stack string, next *cluster.Service) {
 		}
 	}
 	if !isGiven {
-		next.RegistryAuth = ""
+		next.RegistryAuth = stored
 	}
 	_, isStored := cluster.KeptImage(image)
 	usesImage := func(spec *swarm.ServiceSpec) bool { return containerOf(spec).Image == image }

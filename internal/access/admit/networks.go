@@ -3,6 +3,7 @@ package admit
 import (
 	"cmp"
 	"fmt"
+	"github.com/miniswarm/miniswarm/internal/https/restriction"
 	"reflect"
 	"slices"
 	"strings"
@@ -79,7 +80,7 @@ func (az *authorizer) networks(stack string, spec *swarm.ServiceSpec) *denial {
 func (az *authorizer) ingressName(stack string, spec *swarm.ServiceSpec) *denial {
 	name := containerOf(spec).Hostname
 	hasIt := func(s *swarm.ServiceSpec) bool {
-		return containerOf(s).Hostname == name && (cluster.HasDomain(s.Labels) || len(portsOf(s)) > 0)
+		return containerOf(s).Hostname == name && (cluster.HasDomain(s.Labels) || len(restriction.Ports(s)) > 0)
 	}
 	if name == "" || !hasIt(spec) || az.stackHasUsed(stack, hasIt) {
 		return nil

@@ -16,17 +16,10 @@ import (
 // This file authorizes the published ports and domains of a deploy key's services. A grant has the key's permissions.
 // Each check returns a denial, or nil if it allows the spec.
 
-func portsOf(spec *swarm.ServiceSpec) []swarm.PortConfig {
-	if spec.EndpointSpec == nil {
-		return nil
-	}
-	return spec.EndpointSpec.Ports
-}
-
 // ports authorizes the ports that a deploy key publishes. It allows ports of the routing mesh that the key's
 // permissions list, or that the stack has already published at the same addresses.
 func (az *authorizer) ports(stack string, spec *swarm.ServiceSpec) *denial {
-	for i, p := range portsOf(spec) {
+	for i, p := range restriction.Ports(spec) {
 		field := fmt.Sprintf("EndpointSpec.Ports[%d].", i)
 		if f := oneOf(field+"PublishMode", p.PublishMode, swarm.PortConfigPublishModeIngress); f != nil {
 			return f
@@ -48,7 +41,7 @@ func (az *authorizer) ports(stack string, spec *swarm.ServiceSpec) *denial {
 
 // publishesSamePort reports whether other already publishes the port p of spec.
 func publishesSamePort(other, spec *swarm.ServiceSpec, p swarm.PortConfig) bool {
-	return slices.ContainsFunc(portsOf(other), func(q swarm.PortConfig) bool {
+	return slices.ContainsFunc(restriction.Ports(other), func(q swarm.PortConfig) bool {
 		if q.PublishedPort != p.PublishedPort || q.Protocol != p.Protocol || q.PublishMode != p.PublishMode {
 			return false
 		}
@@ -56,7 +49,7 @@ func publishesSamePort(other, spec *swarm.ServiceSpec, p swarm.PortConfig) bool 
 			return true
 		}
 		// Each port without a number takes another free one, so a service may keep such a port but not add one.
-		return other.Name == spec.Name && q == p && len(portsOf(other)) >= len(portsOf(spec))
+		return other.Name == spec.Name && q == p && len(restriction.Ports(other)) >= len(restriction.Ports(spec))
 	})
 }
 

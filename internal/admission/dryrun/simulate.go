@@ -260,16 +260,16 @@ func (s *Simulation) applyService(req Service) error {
 	if old != nil && !req.Resolved {
 		keepDigest(&req.Spec, old.Spec)
 	}
-	spec, changes, err := specs.Resolve(snap, req.Spec, s.ids)
-	if err != nil {
-		return err
-	}
 	if s.AdmitSpec != nil {
-		kept, err := s.AdmitSpec(snap, &spec, old)
+		kept, err := s.AdmitSpec(snap, &req.Spec, old)
 		if err != nil {
 			return err
 		}
 		notes = append(notes, kept...)
+	}
+	spec, changes, err := specs.Resolve(snap, req.Spec, s.ids)
+	if err != nil {
+		return err
 	}
 	if err := specs.Validate(snap, spec, old); err != nil {
 		return err
@@ -312,7 +312,7 @@ func (s *Simulation) applyService(req Service) error {
 		if err := specs.CheckDomains(snap, next.Spec, old); err != nil {
 			return err
 		}
-		notes = append(notes, rules.KeptByRollback(old.Spec, old.PreviousSpec.Labels)...)
+		notes = append(notes, rules.KeptByRollback(old.Spec, *old.PreviousSpec)...)
 	}
 	s.startRun(&next, old)
 	// A service that first gives up a port is updated twice. It gets one plan with all its changes.

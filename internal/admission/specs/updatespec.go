@@ -270,20 +270,13 @@ func sameJSON(a, b swarm.ServiceSpec) bool {
 	return err == nil && bytes.Equal(first, second)
 }
 
-// RollBack exchanges the service's current and previous specification. A second rollback exchanges them again. It never
-// weakens the access restrictions of the service's domains.
+// RollBack exchanges the service's current and previous specification. A second rollback exchanges them again.
 func RollBack(svc *cluster.Service) error {
 	if svc.PreviousSpec == nil {
 		return apierror.NoPreviousSpec.Mark(
 			httpapi.FailedPreconditionf("service %s does not have a previous spec", svc.ID))
 	}
-	current := svc.Spec
-	svc.Spec, svc.PreviousSpec = settings.KeepScaled(*svc.PreviousSpec, &current), &current
-	svc.Spec.Labels, _ = settings.RestrictionsAfterRollback(svc.Spec.Labels, current.Labels)
-	svc.Spec.Labels = volumeplace.GroupAfterRollback(svc.Spec.Labels, current.Labels)
-	svc.Spec.Labels = hostdata.Inherit(&svc.Spec, current.Labels)
-	svc.SpecVersion, svc.PreviousSpecVersion = svc.PreviousSpecVersion, svc.SpecVersion
-	svc.RegistryAuth, svc.PreviousRegistryAuth = svc.PreviousRegistryAuth, svc.RegistryAuth
+	orchestrator.RestorePreviousSpec(svc)
 	if jobs.Is(svc.Spec.Mode) {
 		svc.UpdateStatus = nil // a job runs again; there is no rollback that could complete
 		return nil

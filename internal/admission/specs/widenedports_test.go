@@ -19,18 +19,10 @@ func TestWidenedPorts(t *testing.T) {
 		{"tcp@127.0.0.1", "tcp"}: 1, {"tcp", "tcp@127.0.0.1"}: 0, {"tcp@::1", "tcp@::1"}: 0, {"tcp@::1", "udp"}: 0,
 		{"tcp@127.0.0.1", "tcp@0.0.0.0"}: 1, {"tcp@0.0.0.0", "tcp@0.0.0.0"}: 0, {"tcp", "tcp"}: 0,
 	} {
-		if got := WidenedPorts(onAddresses(change[0]), onAddresses(change[1])); len(got) != want {
+		before, after := onAddresses(change[0]), onAddresses(change[1])
+		got := WidenedPorts(swarm.ServiceSpec{EndpointSpec: before}, swarm.ServiceSpec{EndpointSpec: after})
+		if len(got) != want {
 			t.Errorf("%v: %q, want %d warnings", change, got, want)
-		}
-		for action, want := range map[string]int{
-			swarm.UpdateFailureActionRollback: want, swarm.UpdateFailureActionPause: 0,
-		} {
-			spec := swarm.ServiceSpec{
-				EndpointSpec: onAddresses(change[0]), UpdateConfig: &swarm.UpdateConfig{FailureAction: action},
-			}
-			if got := WidenedByRollback(onAddresses(change[1]), spec); len(got) != want {
-				t.Errorf("%v with %s: %q, want %d warnings", change, action, got, want)
-			}
 		}
 	}
 }

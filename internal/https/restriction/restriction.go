@@ -7,7 +7,8 @@
 //     serve them from an open service.
 //   - A service that takes requests from one with such a restriction has that restriction too ([Weakened]).
 //
-// [TakesFromOtherStack] keeps both from using a wildcard to take another stack's requests.
+// [TakesFromOtherStack] keeps both from using a wildcard to take another stack's requests. [KeepHostAddresses]
+// keeps a deployment or rollback from opening a port that is bound to one address.
 package restriction
 
 import (

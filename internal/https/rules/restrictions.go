@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"github.com/miniswarm/miniswarm/internal/https/restriction"
 	"maps"
 	"slices"
 	"strings"
@@ -76,20 +77,32 @@ func Flag(label string) string {
 // Kept returns notes for the user about the access restrictions that a service kept although a request would have
 // changed them.
 func Kept(service string, restrictions []string, why string) (notes []string) {
-	for _, restriction := range restrictions {
+	for _, label := range restrictions {
 		notes = append(notes, fmt.Sprintf("service %s keeps the access restriction %s, because %s; "+
 			"an administrator can change that with 'miniswarm service update %[2]s VALUE %[1]s'",
-			service, Flag(restriction), why))
+			service, Flag(label), why))
 	}
 	return notes
 }
 
-// KeptByRollback is [Kept] for a rollback to a spec with the earlier labels, and also names what is [Restored].
-func KeptByRollback(present swarm.ServiceSpec, earlier map[string]string) []string {
-	_, kept := settings.RestrictionsAfterRollback(earlier, present.Labels)
-	notes := Kept(present.Name, kept, "a rollback never widens access")
+// KeptAddresses is [Kept] for ports that keep their host addresses.
+func KeptAddresses(service string, ports []swarm.PortConfig, why string) (notes []string) {
+	for _, p := range ports {
+		notes = append(notes, fmt.Sprintf("service %s keeps the host address %s of its port %d/%s, because %s; "+
+			"change that with --publish-rm and --publish-add of 'miniswarm service update'",
+			service, cluster.HostAddress(p), p.TargetPort, cluster.Transport(p), why))
+	}
+	return notes
+}
+
+// KeptByRollback is [Kept] and [KeptAddresses] for a rollback to an earlier spec, and also names what is [Restored].
+func KeptByRollback(present, earlier swarm.ServiceSpec) []string {
+	const why = "a rollback never widens access"
+	_, kept := settings.RestrictionsAfterRollback(earlier.Labels, present.Labels)
+	ports := restriction.KeepHostAddresses(&earlier, restriction.Ports(&present), nil, nil)
+	notes := append(Kept(present.Name, kept, why), KeptAddresses(present.Name, ports, why)...)
 	for _, label := range domain.Restrictions {
-		if present.Labels[label] == "" && earlier[label] != "" {
+		if present.Labels[label] == "" && earlier.Labels[label] != "" {
 			notes = append(notes, Restored(present.Name, label))
 		}
 	}

@@ -1,7 +1,12 @@
 // Package imagename gives the different spellings of an image's name one form.
 package imagename
 
-import "github.com/distribution/reference"
+import (
+	"cmp"
+
+	"github.com/distribution/reference"
+	"github.com/docker/docker/api/types/swarm"
+)
 
 // Short returns an image's short name with its tag, such as web:latest. The engine and its tools use this form.
 func Short(image string) string {
@@ -19,4 +24,16 @@ func Repository(image string) string {
 		return ""
 	}
 	return named.Name()
+}
+
+// SameRegistry reports whether the images of two services come from one registry.
+func SameRegistry(a, b *swarm.ServiceSpec) bool {
+	registry := func(spec *swarm.ServiceSpec) string {
+		image := cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Image
+		if named, err := reference.ParseNormalizedNamed(image); err == nil {
+			return reference.Domain(named)
+		}
+		return image
+	}
+	return registry(a) == registry(b)
 }

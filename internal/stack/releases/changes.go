@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
@@ -197,13 +196,3 @@ func shortImage(image, old string) string {
 }
 
 // sameRegistry reports whether two services' images can use the same registry credentials.
-func sameRegistry(a, b *swarm.ServiceSpec) bool {
-	registry := func(spec *swarm.ServiceSpec) string {
-		image := cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Image
-		if named, err := reference.ParseNormalizedNamed(image); err == nil {
-			return reference.Domain(named)
-		}
-		return image
-	}
-	return registry(a) == registry(b)
-}

@@ -2,6 +2,7 @@ package releases
 
 import (
 	"cmp"
+	"github.com/miniswarm/miniswarm/internal/image/imagename"
 	"slices"
 	"strings"
 	"time"
@@ -303,7 +304,7 @@ func (s *Stack) capture(r *cluster.Release) {
 			spec = s.failedSpec(svc, r, asked)
 		}
 		r.Services = append(r.Services, spec)
-		if svc.RegistryAuth != "" && sameRegistry(&spec, &svc.Spec) {
+		if svc.RegistryAuth != "" && imagename.SameRegistry(&spec, &svc.Spec) {
 			r.Logins[spec.Name] = svc.RegistryAuth
 		}
 		for _, a := range spec.TaskTemplate.Networks {

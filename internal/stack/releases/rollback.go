@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"github.com/miniswarm/miniswarm/internal/image/imagename"
 	"maps"
 	"net/http"
 	"slices"
@@ -328,7 +329,7 @@ func (b *rollback) write(spec swarm.ServiceSpec) error {
 	}
 	switch {
 	case old == nil || slices.Contains(b.response.Removed, spec.Name):
-		svc := &cluster.Service{RegistryAuth: b.to.Logins[spec.Name]}
+		svc := &cluster.Service{RegistryAuth: b.newestLogin(&spec)}
 		svc.ID, svc.Spec = b.ids.Next(), spec
 		svc.WaitsForData = replicadata.WaitsByDefault(b.snap, svc)
 		if spec.EndpointSpec != nil {
@@ -361,8 +362,8 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	if err := specs.Update(&next, spec, old.Version.Index, specs.Credentials{}); err != nil {
 		return err
 	}
-	if old.RegistryAuth == "" || !sameRegistry(&old.Spec, &spec) { // otherwise keep the newer credentials
-		next.RegistryAuth = b.to.Logins[spec.Name]
+	if old.RegistryAuth == "" || !imagename.SameRegistry(&old.Spec, &spec) { // otherwise its own login is the newest
+		next.RegistryAuth = b.newestLogin(&spec)
 	}
 	// Two services that exchange their ports would each wait for the other to give up its own.
 	next.Endpoint.Ports = slices.DeleteFunc(slices.Clone(old.Endpoint.Ports), func(p swarm.PortConfig) bool {
@@ -383,6 +384,26 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	return nil
 }
 
+// newestLogin returns the stack's newest credentials for the registry of an earlier spec, whose own may have expired.
+// A service that had none gets none from other services.
+func (b *rollback) newestLogin(spec *swarm.ServiceSpec) string {
+	login := b.to.Logins[spec.Name]
+	consider := func(newer *swarm.ServiceSpec, auth string) {
+		if auth != "" && imagename.SameRegistry(newer, spec) && (login != "" || newer.Name == spec.Name) {
+			login = auth
+		}
+	}
+	for _, r := range b.history[indexOf(b.history, b.to.ID)+1:] {
+		for i := range r.Services {
+			consider(&r.Services[i], r.Logins[r.Services[i].Name])
+		}
+	}
+	for _, svc := range b.services {
+		consider(&svc.Spec, svc.RegistryAuth)
+	}
+	return login
+}
+
 // goesToAnother reports whether the release gives a service's port of the routing mesh to another service.
 func (b *rollback) goesToAnother(p swarm.PortConfig, holder string) bool {
 	overlaps := func(q swarm.PortConfig) bool { return cluster.PortsOverlap(p, q) }
@@ -400,7 +421,6 @@ func (b *rollback) record(svc, old *cluster.Service, change cluster.Change) {
 	b.noteUnfinishedStep(svc)
 	warnings := append(volumeplace.Warnings(b.snap, old, svc), specs.DomainWarnings(b.snap, svc.Spec, old)...)
 	if old != nil {
-		warnings = append(warnings, specs.WidenedPorts(old.Spec.EndpointSpec, svc.Spec.EndpointSpec)...)
 		warnings = append(warnings, specs.HostModeWarnings(old, svc.Spec)...)
 	}
 	for _, id := range cluster.KeptImages(&svc.Spec.TaskTemplate) {

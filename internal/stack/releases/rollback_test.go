@@ -255,6 +255,30 @@ func TestRollbackSendsEachLoginToItsRegistry(t *testing.T) {
 	}
 }
 
+func TestRollbackFindsTheNewestLoginOfARegistry(t *testing.T) {
+	for name, last := range map[string]func(*shop){
+		"another registry": func(s *shop) { s.write(service("web", "b.invalid/app:3")) },
+		"removed":          func(s *shop) { s.must(s.Commit(cluster.RemoveOf(s.service("web")))) },
+	} {
+		s := newShop(t)
+		for _, image := range []string{"a.invalid/app:1", "a.invalid/app:2"} {
+			id := s.begin()
+			s.write(service("db", "db:1"))
+			s.write(service("web", image))
+			web := *s.service("web")
+			web.RegistryAuth = "for " + image
+			s.must(s.Commit(cluster.UpdateOf(&web)))
+			s.finish(id)
+		}
+		id := s.begin()
+		last(s)
+		s.finish(id)
+		if s.rollBack(1); s.service("web").RegistryAuth != "for a.invalid/app:2" {
+			t.Errorf("%s: the login is %q", name, s.service("web").RegistryAuth)
+		}
+	}
+}
+
 func TestRollbackRestoresOnlyTheStacksSecrets(t *testing.T) {
 	s := newShop(t)
 	for _, version := range []string{"1", "2"} {

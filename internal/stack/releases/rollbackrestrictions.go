@@ -1,6 +1,7 @@
 package releases
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -13,8 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// keepRestrictions gives an earlier spec the access restrictions (basic auth, IP allowlist) of its service, and those
-// of the services that serve its domains now. It refuses to choose between restrictions that differ.
+// keepRestrictions gives an earlier spec the access restrictions and host addresses of its service, and those of the
+// services that have its domains or ports now. It refuses to choose between restrictions that differ.
 func (b *rollback) keepRestrictions(spec *swarm.ServiceSpec) error {
 	had := domain.Of(spec)
 	owners := domain.Owners(b.snap, "")
@@ -26,7 +27,7 @@ func (b *rollback) keepRestrictions(spec *swarm.ServiceSpec) error {
 			return d.SameRoute(now) || owners[domain.Route(d)] == nil && domain.Covers(now, d)
 		})
 	}
-	earlier := spec.Labels
+	then, earlier := *spec, spec.Labels
 	for _, label := range domain.Restrictions {
 		var from *cluster.Service
 		for _, svc := range b.services {
@@ -49,7 +50,15 @@ func (b *rollback) keepRestrictions(spec *swarm.ServiceSpec) error {
 			b.notef("The %s.", rules.Restored(spec.Name, label))
 		}
 	}
-	for _, note := range rules.KeptByRollback(*spec, earlier) {
+	var own, ofStack []swarm.PortConfig
+	for _, svc := range b.services {
+		if svc.Spec.Name == cmp.Or(b.oldNames[spec.Name], spec.Name) {
+			own = restriction.Ports(&svc.Spec)
+		}
+		ofStack = append(ofStack, restriction.Ports(&svc.Spec)...)
+	}
+	restriction.KeepHostAddresses(spec, own, ofStack, nil)
+	for _, note := range rules.KeptByRollback(*spec, then) {
 		b.keepsRestrictions = true
 		b.notef("The %s.", note)
 	}

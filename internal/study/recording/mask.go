@@ -90,6 +90,7 @@ func (m masker) object(o cluster.Object) cluster.Object {
 		return o
 	case *cluster.Service:
 		s := *o
+		s.FileRestrictions = nil
 		s.Spec, s.RegistryAuth = m.specs().ServiceSpec(s.Spec), m.text(s.RegistryAuth)
 		if s.PreviousRegistryAuth = m.text(s.PreviousRegistryAuth); s.PreviousSpec != nil {
 			s.PreviousSpec = new(m.specs().ServiceSpec(*s.PreviousSpec))

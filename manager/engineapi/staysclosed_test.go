@@ -1,0 +1,208 @@
+package engineapi
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/orchestrator"
+)
+
+// closures has the three ways to close a service. Each works on the spec of [openSite].
+var closures = map[string]func(*swarm.ServiceSpec){
+	allow:     func(s *swarm.ServiceSpec) { s.Labels[allow] = "192.0.2.1" },
+	password:  func(s *swarm.ServiceSpec) { s.Labels[password] = "own" },
+	"address": func(s *swarm.ServiceSpec) { s.EndpointSpec.Ports[0].Protocol = "tcp@127.0.0.1" },
+}
+
+// openSite returns a spec with a domain and a port. A file refers to its network by name, and a command by id.
+func openSite(t *testing.T, name, network string, version int) swarm.ServiceSpec {
+	spec := site(t, name, "shop.test", fmt.Sprint(version))
+	spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: network}}
+	spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{PublishedPort: 8080, TargetPort: 80}}}
+	spec.UpdateConfig = &swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionRollback}
+	return spec
+}
+
+func (w *world) isClosed(service string) bool {
+	spec := w.control.snapshot().ServiceNamed(service).Spec
+	return spec.Labels[allow]+spec.Labels[password] != "" || spec.EndpointSpec.Ports[0].Protocol != "tcp"
+}
+
+// release runs the requests of a deployment, which gets its header.
+func (w *world) release(requests func(header ...string)) {
+	r := must[api.Release](w, http.StatusOK, "POST", api.BeginRelease.Path("shop"), api.BeginRequest{})
+	requests(api.HeaderRelease, r.ID)
+	must[any](w, http.StatusOK, "POST", api.ReportRelease.Path("shop", r.ID),
+		api.ReleaseReport{State: "succeeded", Written: true})
+}
+
+func (w *world) write(path string, spec swarm.ServiceSpec, header ...string) {
+	w.t.Helper()
+	if a := w.do("POST", path, spec, header...); a.status >= 300 {
+		w.t.Fatalf("%s: %s", path, a.body)
+	}
+}
+
+// rollBack rolls shop_web back in one of three ways. The stack returns to its newest release before the last.
+func (w *world) rollBack(how string) {
+	w.t.Helper()
+	svc := w.control.snapshot().ServiceNamed("shop_web")
+	switch how {
+	case "service-rollback":
+		w.updated(svc.Spec, "&rollback=previous")
+	case "stack-rollback":
+		must[any](w, http.StatusOK, "POST", api.RollBackStack.Path("shop"), api.RollbackRequest{})
+	case "automatic-rollback":
+		w.control.put(w.t, orchestrator.FailUpdate(w.control.snapshot(), svc, ""))
+	default:
+		w.t.Fatalf("unknown step %s", how)
+	}
+}
+
+// A step that ends in "+" has the closure in its spec. "docker" is 'docker stack deploy', and "flag" any update of the
+// stored spec, such as scaling.
+func TestClosedStaysClosed(t *testing.T) {
+	const all, none = allow + password + "address", ""
+	for steps, closed := range map[string]string{
+		"flag+ release":                               all,
+		"flag+ release release":                       all,
+		"flag+ docker docker":                         all,
+		"flag+ key release":                           all,
+		"flag+ flag+ release flag+ release":           all,
+		"flag+ release flag release":                  none,
+		"flag+ release+ release":                      none,
+		"release+ release":                            none,
+		"release+ flag+ release":                      none,
+		"release+ release flag+ release":              all,
+		"release+ flag flag+ release":                 all,
+		"release+ docker":                             "address", // Docker drops the addresses of the file
+		"release+ docker release":                     none,
+		"release+ key":                                allow + password, // a key removes none of these two
+		"flag+ service-rollback":                      all,
+		"flag+ automatic-rollback":                    all,
+		"release+ stack-rollback":                     all,
+		"release+ stack-rollback release":             none,
+		"flag+ release stack-rollback":                all,
+		"flag+ replace":                               all,
+		"flag+ replace release":                       all,
+		"release+ replace+ stack-rollback":            all,
+		"replace+ stack-rollback":                     all,
+		"release+ release service-rollback":           all,
+		"release+ release automatic-rollback release": none,
+	} {
+		for kind, closure := range closures {
+			t.Run(steps+" "+kind, func(t *testing.T) {
+				admin, key := withLogins(t)
+				name := "shop_web"
+				for i, step := range strings.Fields("release " + steps) {
+					step, closes := strings.CutSuffix(step, "+")
+					spec := openSite(t, name, "shop_default", i)
+					if closes {
+						closure(&spec)
+					}
+					update := func(w *world) func(...string) {
+						return func(header ...string) { w.write(w.updatePath(name), spec, header...) }
+					}
+					switch step {
+					case "flag":
+						spec.TaskTemplate.Networks[0].Target = "shopnet"
+						update(admin)()
+					case "docker":
+						update(admin)()
+					case "release":
+						admin.release(update(admin))
+					case "key":
+						key.release(update(key))
+					case "replace":
+						admin.release(func(header ...string) {
+							must[any](admin, http.StatusOK, "DELETE", "/services/"+name, nil)
+							spec.Name = "shop_new"
+							admin.write("/services/create", spec, header...)
+						})
+					default:
+						admin.rollBack(step)
+					}
+					if name = "shop_new"; admin.control.snapshot().ServiceNamed(name) == nil {
+						name = "shop_web"
+					}
+				}
+				if got := admin.isClosed(name); got != strings.Contains(closed, kind) {
+					t.Errorf("closed: %t", got)
+				}
+			})
+		}
+	}
+}
+
+func TestADryRunSaysWhatStaysClosed(t *testing.T) {
+	for kind, closure := range closures {
+		admin, _ := withLogins(t)
+		byFlag := openSite(t, "shop_web", "shopnet", 1)
+		closure(&byFlag)
+		admin.updated(byFlag, "")
+		plan := must[dryrun.Response](admin, http.StatusOK, "POST", api.Plan.Path(),
+			planOf(dryrun.Service{ID: "shop_web", Spec: openSite(t, "shop_web", "shop_default", 1)})).Services[0]
+		if plan.Action != "none" || !strings.Contains(fmt.Sprint(plan.Notes), "service shop_web keeps the") {
+			t.Errorf("%s: %+v", kind, plan)
+		}
+	}
+}
+
+// The tasks of the earlier version have the open port, and must not count as up to date.
+func TestARollbackThatKeepsAnAddressIsANewVersion(t *testing.T) {
+	for _, how := range []string{"service-rollback", "automatic-rollback"} {
+		admin, _ := withLogins(t)
+		spec := openSite(t, "shop_web", "shopnet", 1)
+		admin.updated(spec, "")
+		closures["address"](&spec)
+		admin.updated(spec, "")
+		before := admin.control.snapshot().ServiceNamed("shop_web")
+		admin.rollBack(how)
+		now := admin.control.snapshot().ServiceNamed("shop_web").SpecVersion
+		if now == before.SpecVersion || now == before.PreviousSpecVersion {
+			t.Errorf("%s reuses the version %d", how, now.Index)
+		}
+	}
+}
+
+func TestEveryRollbackKeepsTheNewestLogin(t *testing.T) {
+	for _, how := range []string{"service-rollback", "automatic-rollback", "stack-rollback"} {
+		for _, c := range []struct {
+			image, want string
+			byKey       bool
+		}{
+			{"a.test/private:2", "newer", false},
+			{"a.test/private2:1", "newer", false},
+			{"b.test/private:2", "older", false},
+			{"a.test/private:2", "newer", true},
+			{"a.test/private2:1", "older", true}, // a key uses a stored login only for its repository
+		} {
+			admin, key := withLogins(t)
+			for i, version := range [][2]string{{"a.test/private:1", "older"}, {c.image, "newer"}} {
+				spec := openSite(t, "shop_web", "shop_default", i)
+				spec.TaskTemplate.ContainerSpec.Image = version[0]
+				admin.release(func(header ...string) {
+					admin.write(admin.updatePath("shop_web"), spec, append(header, headerRegistryAuth, version[1])...)
+				})
+			}
+			before := admin.control.snapshot().ServiceNamed("shop_web")
+			if c.byKey && how == "automatic-rollback" {
+				continue
+			} else if c.byKey {
+				key.rollBack(how)
+			} else {
+				admin.rollBack(how)
+			}
+			svc := admin.control.snapshot().ServiceNamed("shop_web")
+			if svc.RegistryAuth != c.want || c.want == "newer" && svc.SpecVersion == before.PreviousSpecVersion {
+				t.Errorf("%s, %+v: the login is %q, in version %d", how, c, svc.RegistryAuth, svc.SpecVersion.Index)
+			}
+		}
+	}
+}
