@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"slices"
 	"testing"
 	"time"
 
@@ -109,54 +108,31 @@ func TestPortLeavesOtherHostAddressesFree(t *testing.T) {
 	h.reaches(db, "127.0.0.1:80")
 }
 
-func TestOnlyConfinedReplicasAreShutOffOnIngress(t *testing.T) {
+func TestContainersAreIsolatedOnIngress(t *testing.T) {
 	for _, filter := range []bool{false, true} {
 		t.Run(fmt.Sprint("bridge filter ", filter), func(t *testing.T) {
 			c := newCluster(t, options{hosts: 1, bridgeFilter: filter})
 			web, h := c.replicas(ingressID, 1)[0], c.hosts[0]
-			db, other := c.container(1, ingressID), c.container(1, ingressID)
-			c.ports = append(c.ports, plan.PublishedPort{
-				ServiceID: "other", Protocol: plan.TCP, Published: 81, Target: 8000, Backends: []plan.Backend{other.task},
-			})
-			publish := func(on string, backends ...plan.Backend) {
-				c.ports = slices.DeleteFunc(c.ports, func(p plan.PublishedPort) bool { return p.ServiceID == "db" })
-				c.ports = append(c.ports, plan.PublishedPort{
-					ServiceID: "db", Protocol: plan.TCP, Published: 5432, Target: 8000, Addr: addr(on), Backends: backends,
-				})
-			}
-			onlyWeb := func() {
+			friend, other := c.container(1, ingressID), c.container(1, ingressID)
+			in := c.input(h)
+			in.Exempt = []plan.Loop{{Src: friend.addr, Dst: web.addr}, {Src: web.addr, Dst: friend.addr}}
+			h.must(func() error { return h.mesh.Apply(t.Context(), in) })
+			isIsolated := func() {
 				t.Helper()
-				other.reaches(web, at(web.addr, 8000))
 				other.reaches(web, h.at(80))
-				other.reaches(db, at(db.back, 8000))
-				other.findsClosed(at(db.addr, 8000))
-				db.countResponses("tcp", at(web.addr, 8000), db.addr.String(), 1)
+				other.reaches(web, at(web.back, 8000))
+				other.findsClosed(at(web.addr, 8000))
+				other.findsClosed(at(friend.addr, 8000)) // it is no backend, like a replica that is starting
+				friend.reaches(web, at(web.addr, 8000))
 			}
-			other.reaches(db, at(db.addr, 8000))
-			publish("0.0.0.0", db.task)
-			c.apply()
-			other.reaches(db, at(db.addr, 8000))
+			isIsolated()
 
-			publish("127.0.0.1") // the replica is starting
-			c.apply()
-			onlyWeb()
-			publish("127.0.0.1", db.task)
-			c.apply()
-			onlyWeb()
-
-			h.run("nft", "flush set bridge miniswarm reachable-bridged")
+			h.run("nft", "flush set bridge miniswarm exempt-bridged")
 			h.must(func() error { _, err := h.mesh.Verify(t.Context()); return err })
-			onlyWeb()
+			isIsolated()
 
-			(&container{space: h.space}).serveAt("127.0.0.2:5432")
-			publish("127.0.0.2", db.task)
-			if err := h.do(func() error { return h.mesh.Apply(t.Context(), c.input(h)) }); err == nil {
-				t.Fatal("the port was reserved twice")
-			}
-			onlyWeb()
-
-			other.run("ip", "route", "add", db.addr.String(), "via", h.gateway(ingressSubnet).String())
-			other.findsClosed(at(db.addr, 8000))
+			other.run("ip", "route", "add", web.addr.String(), "via", h.gateway(ingressSubnet).String())
+			other.findsClosed(at(web.addr, 8000))
 		})
 	}
 }

@@ -280,7 +280,6 @@ func (m *Mesh) reconcile(ctx context.Context) (changed bool, err error) {
 	}
 	in.UnderlayMTU, in.UnderlayDevice = m.underlay.mtu, m.underlay.device
 	errs = append(errs, m.applyTunnel(in))
-	in.Confined = in.ToConfine() // also those whose port is in use on this node
 	in.Ports, err = withinLimit(in.Ports, openfiles.Own())
 	errs = append(errs, err)
 	in.Ports = m.reserve(in.Ports, &errs)

@@ -53,11 +53,9 @@ func (t *Table) change(conn *nftables.Conn, d plan.TableDiff) error {
 	collect(&b, setLoops, d.Loops, one(loopElement))
 	collect(&b, setPeers, d.Peers, one(peerElement))
 	collect(&b, setMembers, d.Members, one(addressElement))
-	collect(&b, setReachable, d.Reachable, one(addressElement))
 	collect(&b, setExempt, d.Exempt, one(loopElement))
 	if t.bridges {
 		collect(&b, setExemptBridged, d.Exempt, one(loopElement))
-		collect(&b, setReachableBridged, d.Reachable, one(addressElement))
 	}
 	collect(&b, setNotHeld, d.NotHeld, one(loopElement))
 	for _, k := range d.Held.Del {

@@ -153,8 +153,7 @@ func (f *Fake) Walk(p Packet) Fate {
 		}
 	}
 	// forward: protect
-	neighbour := p.Device == t.Bridge && (!t.Confining || slices.Contains(t.Reachable, p.Dst.Addr()) ||
-		slices.Contains(t.Exempt, plan.Loop{Src: p.Src, Dst: p.Dst.Addr()}))
+	neighbour := p.Device == t.Bridge && slices.Contains(t.Exempt, plan.Loop{Src: p.Src, Dst: p.Dst.Addr()})
 	if !p.ToSelf && p.Device != "" && !neighbour && t.Ingress.IsValid() && t.Ingress.Contains(p.Dst.Addr()) &&
 		fate.Mark&plan.MarkMask != plan.MarkOurs {
 		fate.Verdict = Dropped

@@ -30,7 +30,7 @@ func (f *family) protectContainers(base plan.Base) []rule {
 		{"replies", match(connection(reply), accept)},
 		{"ports that the engine publishes", match([]expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}},
 			masked(host32(destinationTranslated), host32(destinationTranslated)), accept)},
-	}, f.confineRules(base), []rule{
+	}, f.isolateRules(base), []rule{
 		// On a replica's node, a connection to its virtual IP looks like any other between two containers.
 		{"the firewall does not apply within one network", match(
 			withinNetwork(), notFrom(base.Bridge), []expr.Any{value(host32(plan.MarkWithinNetwork)), markConnection()})},

@@ -61,10 +61,9 @@ func (t *Table) read(ctx context.Context, base plan.Base) (_ plan.Table, intact 
 	have.Normalize()
 	if intact && err == nil && t.bridges {
 		var bridged plan.Table
-		err = errors.Join(readSet(t, setReachableBridged, &bridged.Reachable, parseMember),
-			readSet(t, setExemptBridged, &bridged.Exempt, parseLoop))
+		err = readSet(t, setExemptBridged, &bridged.Exempt, parseLoop)
 		bridged.Normalize()
-		intact = slices.Equal(bridged.Reachable, have.Reachable) && slices.Equal(bridged.Exempt, have.Exempt)
+		intact = slices.Equal(bridged.Exempt, have.Exempt)
 	}
 	return have, intact, err
 }
@@ -105,7 +104,6 @@ func (t *Table) readShared(have *plan.Table) error {
 	return errors.Join(
 		readSet(t, setPeers, &have.Peers, parsePeer),
 		readSet(t, setMembers, &have.Members, parseMember),
-		readSet(t, setReachable, &have.Reachable, parseMember),
 		readSet(t, setExempt, &have.Exempt, parseLoop),
 		readSet(t, setHeldPorts, &have.Held, parsePort),
 		readSet(t, setHeldBound, &have.Held, parseBound),

@@ -21,7 +21,7 @@ import (
 // while a service's only replica is replaced (hold.go).
 
 // TableName is the name of the mesh's two tables. The one of family ip has all rules of the mesh. The one of family
-// bridge keeps ARP packets for virtual IPs on their node, and containers away from confined replicas.
+// bridge keeps ARP packets for virtual IPs on their node, and containers apart on the ingress network.
 const TableName = "miniswarm"
 
 var (
@@ -91,7 +91,7 @@ func (f *family) sharedSets() []*nftables.Set {
 		{Table: f.bridgeTable, Name: setVirtualsBridged, KeyType: f.addrType},
 		f.selfSet(),
 	}
-	sets = slices.Concat(sets, f.boundSets(), f.memberSets(), f.reachableSets(), f.heldSets())
+	sets = slices.Concat(sets, f.boundSets(), f.memberSets(), f.exemptSets(), f.heldSets())
 	if f == ipv6 {
 		sets = append(sets, &nftables.Set{
 			Table: f.table, Name: setEntries, IsMap: true,
@@ -185,7 +185,7 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 	if base.PathMTU > 0 {
 		chains = append(chains, f.mtuChains(base)...)
 	}
-	if base.Confining {
+	if base.Ingress.IsValid() {
 		chains = append(chains, f.isolateChain(base))
 	}
 	if f == ipv6 {

@@ -207,7 +207,7 @@ func TestWalkRefusesAndDrops(t *testing.T) {
 		{
 			"a container addressed by its neighbour",
 			Packet{Device: "msb-ingress", Protocol: plan.TCP, Dst: netip.MustParseAddrPort("10.0.0.11:22")},
-			Pass,
+			Dropped,
 		},
 		{
 			"a container addressed by a peer",

@@ -36,7 +36,7 @@ func Build(in Input, prev *State) (State, error) {
 	b.members()
 	b.encryptedReplies()
 	b.published(prev)
-	b.confine()
+	b.out.Table.Exempt = slices.Clone(in.Exempt)
 	b.virtuals(prev)
 	b.sysctls()
 	b.out.Sort()

@@ -35,21 +35,20 @@ func (c Change[T]) Empty() bool { return len(c.Add) == 0 && len(c.Del) == 0 }
 type TableDiff struct {
 	// Rebuild is set if the rules themselves differ. The table must then be made anew, and the other fields are not
 	// used.
-	Rebuild   bool
-	Guarded   Change[string]
-	Bridges   Change[string]
-	Inside    Change[netip.Prefix]
-	Loops     Change[Loop]
-	Peers     Change[PeerMark]
-	Members   Change[netip.Addr]
-	VNIs      Change[uint32]
-	Entries   Change[Entry]
-	Reachable Change[netip.Addr]
-	Exempt    Change[Loop]
-	Held      Change[PortKey]
-	NotHeld   Change[Loop]
-	Ports     []PortChange
-	Virtuals  []PortChange
+	Rebuild  bool
+	Guarded  Change[string]
+	Bridges  Change[string]
+	Inside   Change[netip.Prefix]
+	Loops    Change[Loop]
+	Peers    Change[PeerMark]
+	Members  Change[netip.Addr]
+	VNIs     Change[uint32]
+	Entries  Change[Entry]
+	Exempt   Change[Loop]
+	Held     Change[PortKey]
+	NotHeld  Change[Loop]
+	Ports    []PortChange
+	Virtuals []PortChange
 }
 
 // PortChange changes one published port or virtual IP.
@@ -76,7 +75,7 @@ type Slot struct {
 // Empty reports whether there are no changes.
 func (d TableDiff) Empty() bool {
 	return !d.Rebuild && d.Guarded.Empty() && d.Inside.Empty() && d.Loops.Empty() && d.Peers.Empty() &&
-		d.Bridges.Empty() && d.Entries.Empty() && d.Members.Empty() && d.VNIs.Empty() && d.Reachable.Empty() &&
+		d.Bridges.Empty() && d.Entries.Empty() && d.Members.Empty() && d.VNIs.Empty() &&
 		d.Exempt.Empty() && d.Held.Empty() && d.NotHeld.Empty() && len(d.Ports) == 0 && len(d.Virtuals) == 0
 }
 
@@ -116,12 +115,11 @@ func CompareTables(from, to Table) TableDiff {
 		VNIs:    change(from.VNIs, to.VNIs, cmp.Compare[uint32]),
 		Entries: change(from.Entries, to.Entries, compareEntry),
 
-		Exempt:    change(from.Exempt, to.Exempt, compareLoop),
-		Reachable: change(from.Reachable, to.Reachable, compareAddr),
-		Held:      change(from.Held, to.Held, comparePortKey),
-		NotHeld:   change(from.NotHeld, to.NotHeld, compareLoop),
-		Ports:     changePorts(from.Ports, to.Ports),
-		Virtuals:  changePorts(from.Virtuals, to.Virtuals),
+		Exempt:   change(from.Exempt, to.Exempt, compareLoop),
+		Held:     change(from.Held, to.Held, comparePortKey),
+		NotHeld:  change(from.NotHeld, to.NotHeld, compareLoop),
+		Ports:    changePorts(from.Ports, to.Ports),
+		Virtuals: changePorts(from.Virtuals, to.Virtuals),
 	}
 }
 
@@ -228,7 +226,6 @@ func (t *Table) Normalize() {
 	t.Peers = sorted(t.Peers, comparePeer)
 	t.Members = sorted(t.Members, compareAddr)
 	t.Exempt = sorted(t.Exempt, compareLoop)
-	t.Reachable = sorted(t.Reachable, compareAddr)
 	t.VNIs = sorted(t.VNIs, cmp.Compare[uint32])
 	t.Entries = sorted(t.Entries, compareEntry)
 	t.Held = sorted(t.Held, comparePortKey)

@@ -96,7 +96,6 @@ func replacePart(s, before, after State) State {
 	s.Rules = replace(s.Rules, before.Rules, after.Rules, compareRule)
 	s.Table.Peers = replace(s.Table.Peers, before.Table.Peers, after.Table.Peers, comparePeer)
 	s.Table.Members = replace(s.Table.Members, before.Table.Members, after.Table.Members, compareAddr)
-	s.Table.Reachable = replace(s.Table.Reachable, before.Table.Reachable, after.Table.Reachable, compareAddr)
 	s.Routes = replace(s.Routes, before.Routes, after.Routes, compareRoute)
 	s.Backends = replace(s.Backends, before.Backends, after.Backends, compareAddr)
 	s.Table.Loops = replace(s.Table.Loops, before.Table.Loops, after.Table.Loops, compareLoop)

@@ -35,11 +35,11 @@ func TestIncrementalAgreesWithBuild(t *testing.T) {
 		in.Networks[0].Subnet6 = netip.MustParsePrefix("fd00:1::/64")
 		in.Networks[1].Subnet6 = netip.MustParsePrefix("fd00:2::/64")
 		if seed%4 == 3 {
-			in.Ports[1].ServiceID, in.Confined = "t", []string{"t"}
+			in.Ports[1].ServiceID = "t"
 		}
 		if seed%4 == 2 { // the domain gets the backends of one port
-			in.Proxied = []Proxied{{ServiceID: "d", Guarded: seed%8 == 2}, {ServiceID: "e", Guarded: true}}
-			in.Confined, in.Exempt = in.ToConfine(), []Loop{{addr("10.0.0.201"), addr("10.0.0.202")}}
+			in.Proxied = []Proxied{{ServiceID: "d"}, {ServiceID: "e"}}
+			in.Exempt = []Loop{{addr("10.0.0.201"), addr("10.0.0.202")}}
 		}
 		in.Networks[0].Encrypted = seed%5 == 4
 		if seed%3 == 1 {

@@ -118,6 +118,5 @@ func sharedByPeers(s State) State {
 	s.Rules = slices.DeleteFunc(slices.Clone(s.Rules), func(r Rule) bool { return r.Priority == rulesPeers })
 	s.Forwards, s.Neighbors, s.Routes, s.Addresses, s.Backends = nil, nil, nil, nil, nil
 	s.Table.Peers, s.Table.Loops, s.Table.Ports, s.Table.Virtuals, s.Table.Members = nil, nil, nil, nil, nil
-	s.Table.Reachable = nil
 	return s
 }

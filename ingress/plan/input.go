@@ -29,10 +29,7 @@ type Input struct {
 	Ports []PublishedPort
 	// Proxied are the services with domains. The node's own processes reach their replicas; nothing is translated.
 	Proxied []Proxied
-	// Confined are the ids of the services with a port on one host address or a domain with an access restriction. The
-	// Mesh sets it, see ToConfine.
-	Confined []string
-	// Exempt are connections on the ingress network that pass although their destination is confined.
+	// Exempt are the only direct connections between containers on the ingress network that pass.
 	Exempt []Loop
 	// Virtuals are the virtual IPs of services. Those on other networks than this node's are ignored.
 	Virtuals []Virtual
@@ -121,8 +118,6 @@ type Proxied struct {
 	ServiceID, Name string
 	// Backends are the replicas with their addresses on the ingress network, in any order.
 	Backends []Backend
-	// Guarded is set if the domains have an access restriction: basic auth or an IP allowlist.
-	Guarded bool
 }
 
 // Virtual is the virtual IP of a service on one overlay network. A connection from a container to any port of

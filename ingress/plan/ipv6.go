@@ -117,12 +117,8 @@ func (b *builder6) bridge(o Overlay, s dualstack.Subnets) {
 func (b *builder6) ingress(o Overlay, s dualstack.Subnets, four State, replyMTU int) {
 	t := &b.out.Table
 	t.Base = Base{Ingress: s.V6, Bridge: o.Bridge, Source: s.To6(o.Gateway), VXLANPort: o.Port}
-	t.Confining = four.Table.Confining
 	for _, l := range four.Table.Exempt {
 		t.Exempt = append(t.Exempt, Loop{s.To6(l.Src), s.To6(l.Dst)})
-	}
-	for _, a := range four.Table.Reachable {
-		t.Reachable = append(t.Reachable, s.To6(a))
 	}
 	b.out.Addresses = append(b.out.Addresses, Address{o.Device, t.Source}, Address{o.Device, Loopback6})
 	t.Inside = append(t.Inside, netip.PrefixFrom(Loopback6, 128))

@@ -155,9 +155,7 @@ type Table struct {
 	// Members are the addresses of the other nodes. Only they may send VXLAN packets with one of the VNIs.
 	Members []netip.Addr
 	VNIs    []uint32
-	// Reachable are the addresses on the ingress network that other containers may connect to, if Confining is set.
-	Reachable []netip.Addr
-	// Exempt are connections that pass although their destination is not Reachable.
+	// Exempt are the only direct connections between containers on the ingress network that pass.
 	Exempt []Loop
 	// Entries has the entry node's address for each mark in Peers, for IPv6 only.
 	Entries []Entry
@@ -183,9 +181,6 @@ type Base struct {
 	VXLANPort uint16
 	// PathMTU is the size of the largest packet of an overlay network that fits the underlay. It is 0 if all fit.
 	PathMTU int
-	// Confining is set while a service publishes a port on one host address, or has a domain with an access
-	// restriction.
-	Confining bool
 	// BridgesFiltered is set if br_netfilter is enabled on all bridges with virtual IPs, so that their clients need no
 	// masquerading. Build leaves it to the caller, who knows the kernel.
 	BridgesFiltered bool

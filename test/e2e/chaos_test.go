@@ -101,6 +101,7 @@ type chaos struct {
 	*testCluster
 	t       *testing.T
 	script  chaosScript
+	isOld   atomic.Bool   // until the upgrade of a script that has one
 	tested  string        // the binary, which a script with an upgrade does not begin with
 	limit   time.Duration // only ends the wait for a cluster that never settles
 	dir     string        // has the projects and backups
@@ -172,6 +173,7 @@ func newChaos(t *testing.T, binary string, script chaosScript) *chaos {
 	}
 	if script.events().has("upgrade") {
 		binary = releasedBinary(t, latestRelease)
+		c.isOld.Store(true)
 	}
 	c.site = startSiteMonitor(t, c.monitor.dir, c.logf)
 	var speed lab.DiskSpeed
@@ -272,6 +274,7 @@ func (c *chaos) playStep(ctx context.Context, step chaosStep) {
 			}
 			c.checkSetAside(ctx)
 			c.checkFacts(facts)
+			c.checkIsolation(ctx)
 		}
 	}
 	c.checkWriters()

@@ -198,6 +198,7 @@ func (c *chaos) rollingUpgrade(ctx context.Context, _ chaosEvent) error {
 		}
 		c.logf("%s is upgraded", host)
 	}
+	c.isOld.Store(false)
 	return nil
 }
 

@@ -53,13 +53,6 @@ services:
 	if _, err := c.execIn(ctx, web, "get", "http://"+taskAddr(t, c, db, "shop_default")+":8000"); err != nil {
 		t.Errorf("the stack's own network: %v", err)
 	}
-	if _, err := c.execIn(ctx, web, "udp", taskAddr(t, c, db, "ingress")+":8002"); err == nil {
-		t.Error("a container has reached the port through the ingress network")
-	}
-	eventually(t, "web is reached through the ingress network", stepTimeout, func() error {
-		_, err := c.execIn(ctx, c.waitRunning(t, "shop_db", 1)[0], "get", "http://"+taskAddr(t, c, web, "ingress")+":8000")
-		return err
-	})
 
 	c.waitUpdateState(t, "shop_db", swarm.UpdateStateCompleted)
 	c.docker(t, "vm1", "service", "update", "--detach", "--publish-add", "8084:8003", "shop_db")

@@ -46,9 +46,12 @@ networks:
 	for _, host := range []string{"api", direct} {
 		eventually(t, "web reaches "+host, stepTimeout, func() error { return ask(web, host) })
 	}
-	eventually(t, "the stranger reaches web", stepTimeout, func() error {
-		return ask(stranger, taskAddr(t, c, web, "ingress"))
-	})
+	if _, err := c.execIn(t.Context(), stranger, "get", "http://"+c.addr("vm1", 8080)); err != nil {
+		t.Errorf("the published port: %v", err)
+	}
+	if ask(stranger, taskAddr(t, c, web, "ingress")) == nil {
+		t.Error("a container without a shared network has reached a replica directly")
+	}
 	if ask(stranger, direct) == nil {
 		t.Error("a container without a shared network has gone around the guard")
 	}

@@ -91,9 +91,6 @@ services:
 		return err
 	}
 	expectStatusOf("", 200)
-	if err := askDirectly(neighbour, c.waitRunning(t, "staging_web", 1)[0]); err != nil {
-		t.Errorf("an open site is not reached on the ingress network: %v", err)
-	}
 
 	page, err := os.ReadFile("../../docs/reference/domains.md")
 	recipe := regexp.MustCompile("(?s)## Protect a site that a key deploys.*?```sh\n(.*?)```").FindSubmatch(page)
@@ -114,9 +111,6 @@ services:
 	}
 	if askDirectly(neighbour, before) == nil {
 		t.Error("a container of another stack has gone around the password by the ingress network")
-	}
-	if err := askDirectly(before, neighbour); err != nil {
-		t.Errorf("the open neighbour is no longer reached: %v", err)
 	}
 	run(true, ours+"stack rollback staging 1", "a rollback never widens access")
 	isClosed()

@@ -10,33 +10,25 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// All services with published ports or domains share the ingress network. A service is "confined" if other containers
-// must not reach it there, because that would bypass an access restriction (basic auth or an IP allowlist) or a port
-// that is published on one host address only. This file computes the exceptions to that firewall rule.
-
-// onlyRestricted returns the services that are confined only for a domain's access restriction. A service with a port
-// on one host address gets no exemptions.
-func onlyRestricted(in *plan.Input) []string {
-	bound := plan.ConfinedServices(in.Ports)
-	return slices.DeleteFunc(in.ToConfine(), func(id string) bool { return slices.Contains(bound, id) })
-}
-
-// exempt returns the connections on the ingress network to tasks of restricted services from tasks that share another
-// network with them, and so reach them anyway. They must pass, because the engine resolves the host name of a container
+// exempt returns the direct connections that pass on the ingress network: those between tasks that share another
+// network, and so reach each other anyway. They must pass, because the engine may resolve the host name of a container
 // on the same node to its address on the ingress network.
-func exempt(restricted []string, tasks []*cluster.Task) (pairs []plan.Loop) {
-	tasks = slices.DeleteFunc(slices.Clone(tasks), func(t *cluster.Task) bool { return !ingressAddr(t).IsValid() })
-	for _, to := range tasks {
-		if !slices.Contains(restricted, to.ServiceID) {
+func exempt(tasks []*cluster.Task) (pairs []plan.Loop) {
+	addrs := make([]netip.Addr, len(tasks))
+	for i, t := range tasks {
+		addrs[i] = ingressAddr(t)
+	}
+	for i, to := range tasks {
+		if !addrs[i].IsValid() {
 			continue
 		}
 		shared := func(a swarm.NetworkAttachment) bool {
 			return !a.Network.Spec.Ingress && slices.ContainsFunc(to.NetworksAttachments,
 				func(b swarm.NetworkAttachment) bool { return a.Network.ID == b.Network.ID })
 		}
-		for _, from := range tasks {
-			if from != to && slices.ContainsFunc(from.NetworksAttachments, shared) {
-				pairs = append(pairs, plan.Loop{Src: ingressAddr(from), Dst: ingressAddr(to)})
+		for j, from := range tasks {
+			if addrs[j].IsValid() && addrs[j] != addrs[i] && slices.ContainsFunc(from.NetworksAttachments, shared) {
+				pairs = append(pairs, plan.Loop{Src: addrs[j], Dst: addrs[i]})
 			}
 		}
 	}
@@ -53,4 +45,16 @@ func ingressAddr(t *cluster.Task) netip.Addr {
 		}
 	}
 	return netip.Addr{}
+}
+
+// updateExempt recomputes the exempt connections from the node's tasks, and reports whether they have changed.
+func (s *Syncer) updateExempt() (changed bool) {
+	if s.cfg.Tasks == nil {
+		return false
+	}
+	pairs := exempt(s.cfg.Tasks())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	changed, s.exempt = !slices.Equal(pairs, s.exempt), pairs
+	return changed
 }

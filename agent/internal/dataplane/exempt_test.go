@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-func TestOnlyASharedNetworkExemptsFromARestriction(t *testing.T) {
+func TestOnlyASharedNetworkExemptsFromIsolation(t *testing.T) {
 	task := func(service, addr string, networks ...string) *cluster.Task {
 		task := &cluster.Task{}
 		task.ServiceID = service
@@ -24,15 +24,12 @@ func TestOnlyASharedNetworkExemptsFromARestriction(t *testing.T) {
 		}
 		return task
 	}
-	in := plan.Input{
-		Proxied: []plan.Proxied{{ServiceID: "api", Guarded: true}, {ServiceID: "bound", Guarded: true}, {ServiceID: "web"}},
-		Ports:   []plan.PublishedPort{{ServiceID: "bound", Addr: netip.MustParseAddr("127.0.0.1")}},
-	}
-	got := exempt(onlyRestricted(&in), []*cluster.Task{
+	got := exempt([]*cluster.Task{
 		task("api", "10.0.0.1", "a", "ingress"), task("web", "10.0.0.2", "ingress", "b", "a"),
-		task("bound", "10.0.0.3", "ingress", "b"), task("worker", "", "a"),
+		task("stranger", "10.0.0.3", "ingress", "c"), task("alone", "10.0.0.4", "ingress"), task("worker", "", "a"),
 	})
-	want := []plan.Loop{{Src: netip.MustParseAddr("10.0.0.2"), Dst: netip.MustParseAddr("10.0.0.1")}}
+	api, web := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")
+	want := []plan.Loop{{Src: web, Dst: api}, {Src: api, Dst: web}}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

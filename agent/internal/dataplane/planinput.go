@@ -206,7 +206,7 @@ func publishedPorts(s protocol.MeshService) (ports []plan.PublishedPort, err err
 
 // proxied returns a service with domains, and its replicas on the ingress network.
 func proxied(s protocol.MeshService) plan.Proxied {
-	p := plan.Proxied{ServiceID: s.ServiceID, Name: s.Name, Guarded: s.Guarded}
+	p := plan.Proxied{ServiceID: s.ServiceID, Name: s.Name}
 	for i := range s.Backends {
 		if addr, err := netip.ParseAddr(s.Backends[i].Addr); err == nil {
 			p.Backends = append(p.Backends, backend(&s.Backends[i], addr))

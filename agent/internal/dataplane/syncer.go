@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -93,13 +92,12 @@ type Config struct {
 // server and the reverse proxy. The leader waits for the acknowledgement before it lets a removed replica stop.
 type Syncer struct {
 	cfg Config
-	// hasRestrictions is set while the data plane depends on the node's tasks, see exempt.
-	hasRestrictions atomic.Bool
 
-	mu    sync.Mutex     // guards all fields below
-	table *protocol.Mesh // complete, from a leader or from disk; nil if there is none
-	peers parsedPeers
-	holds holds
+	mu     sync.Mutex     // guards all fields below
+	table  *protocol.Mesh // complete, from a leader or from disk; nil if there is none
+	peers  parsedPeers
+	exempt []plan.Loop // see updateExempt
+	holds  holds
 	// During a hold, new connections to a service wait while its only replica is replaced. holdLog outlasts the holds,
 	// because health checks are evaluated later.
 	holdLog holdLog
@@ -237,7 +235,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 		select {
 		case <-s.cfg.Triggers.Clients:
 			s.updateNames()
-			if !s.hasRestrictions.Load() {
+			if !s.updateExempt() {
 				continue
 			}
 		case <-ctx.Done():
@@ -303,13 +301,14 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 	applied := false
 	defer func() { s.finish(applied, err) }()
 
+	s.updateExempt()
 	s.mu.Lock()
 	if s.table == nil {
 		s.mu.Unlock()
 		return nil
 	}
 	table, services, peers, fromDisk := s.table, s.servicesLocked(), s.peers.of(s.table.Peers), s.fromDisk
-	services = avoidSilent(services, s.silent)
+	services, exempt := avoidSilent(services, s.silent), s.exempt
 	session, canAcknowledge, leaderless, downAfter := s.sessions, s.ack != nil, s.leaderless, s.downAfter
 	if leaderless {
 		peers = slices.Clone(peers)
@@ -334,10 +333,7 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 		in.VXLANPort = table.DataPathPort
 		in.Leaderless, in.DownAfter = leaderless, downAfter
 		in.Held, in.Queued = awaited, queuedServices(services, awaited)
-		restricted := onlyRestricted(&in)
-		if s.hasRestrictions.Store(len(restricted) > 0); len(restricted) > 0 && s.cfg.Tasks != nil {
-			in.Exempt = exempt(restricted, s.cfg.Tasks())
-		}
+		in.Exempt = exempt
 		if in.Self.Underlay.IsValid() {
 			err = s.cfg.Mesh.Apply(ctx, in)
 			applied = true
