@@ -165,6 +165,7 @@ func (m *Manager) runOrchestrator(ctx context.Context, d *dispatcher.Dispatcher)
 			subscribe: m.subscribe,
 			scalings:  m.autoscaler.steps,
 			measured:  measuredMemory{readUsage: d.Usage},
+			confirmed: d.Confirmed,
 			now:       m.cfg.Now,
 			began:     m.beginPass,
 			ended:     m.endPass,

@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
@@ -48,6 +50,7 @@ type orchestratorLoop struct {
 	scalings  <-chan autoscale.Step // to be recorded
 	recorder  recorder
 	measured  measuredMemory
+	confirmed func() outcome.Confirmed // may be nil
 	now       func() time.Time
 	// began and ended are called at the start and end of each pass; ended gets the number of planned changes.
 	began         func()
@@ -96,6 +99,9 @@ func (l *orchestratorLoop) run(ctx context.Context, start *cluster.Snapshot) err
 
 // pass plans and commits once. It returns how long to wait for the next pass if nothing changes.
 func (l *orchestratorLoop) pass(ctx context.Context) (time.Duration, error) {
+	if l.confirmed != nil {
+		l.planner.Confirmed = l.confirmed() // before the snapshot, which could otherwise lack an earlier crash
+	}
 	snap, err := l.catchUp(ctx)
 	if err != nil {
 		return 0, err

@@ -3,6 +3,8 @@ package orchestrator
 import (
 	"slices"
 
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -25,6 +27,7 @@ type draft struct {
 	members  memberIndex
 	services map[string]*service
 
+	confirmed    outcome.Confirmed
 	historyLimit int
 	slotTasks    []*cluster.Task // a buffer of reconcileSlot
 
@@ -81,6 +84,7 @@ func newDraft(p *Planner, snap *cluster.Snapshot, ids cluster.IDs) *draft {
 		members:       p.members,
 		services:      p.services,
 		historyLimit:  p.historyLimit,
+		confirmed:     p.Confirmed,
 		ids:           ids,
 		serviceCopies: make(map[*service]*cluster.Service),
 		patches:       make(map[string]*patch),

@@ -57,6 +57,26 @@ func extrasDelay(s *service, delay time.Duration) time.Duration {
 	return max(delay, errorrate.Watch(&s.obj.Spec))
 }
 
+// extrasMonitorEnd postpones the end of an update until the nodes have confirmed that its tasks have lasted that long.
+// Nodes report only changes, so an election or a network fault could hide a crash.
+func extrasMonitorEnd(tx *draft, s *service, end time.Time) time.Time {
+	if tx.confirmed == nil || end.IsZero() || tx.now.Before(end) {
+		return end
+	}
+	isConfirmed := true
+	for t := range tx.snap.TasksOfService(s.id) {
+		if t.Running() && !tx.nodes[t.NodeID].lost() {
+			wanted := earlier(end, statusTime(t).Add(updateConfig(s).Monitor))
+			isConfirmed = !tx.confirmed(t.NodeID, wanted).Before(wanted) && isConfirmed // each call asks its node
+		}
+	}
+	if isConfirmed {
+		return end
+	}
+	const firstPause, longestPause = 10 * time.Millisecond, time.Second // a heartbeat causes no pass
+	return tx.now.Add(min(firstPause+tx.now.Sub(end)/2, longestPause))
+}
+
 // extrasAfterUpdate begins a rollback that has waited for a migration, and goes on with a rebalance.
 func (x *pass) extrasAfterUpdate(s *service) {
 	if paused(s.obj) {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
@@ -24,6 +26,9 @@ type Options struct {
 // Planner computes plans. It keeps indexes of the cluster between passes, so that the cost of a pass depends on what
 // has changed. A Planner must not be used concurrently.
 type Planner struct {
+	// Confirmed tells until when the next pass knows the states of each node's tasks. If it is nil, all are current.
+	Confirmed outcome.Confirmed
+
 	nodeIndex
 	clock     clock
 	accounts  *scheduler.Accounts

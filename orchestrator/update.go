@@ -76,7 +76,7 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 	working := starting + delayed
 	allReplaced := s.outdated.Len() == 0 && working == 0 && retries.all == 0
 	if allReplaced && s.updating() && s.hasStartedTask() {
-		end := monitorEnd(tx, s, config)
+		end := extrasMonitorEnd(tx, s, monitorEnd(tx, s, config))
 		if tx.now.Before(end) { // the last tasks may still fail
 			tx.timers.set(timer, end)
 			reportProgress(tx, s, pc, retries)
