@@ -229,7 +229,7 @@ func TestMembersThatNeedEachOtherGetThrough(t *testing.T) {
 			s.expectUpdates(swarm.UpdateStateUpdating)
 			for task := range s.state.Snapshot().Tasks() {
 				if task.Status.State == swarm.TaskStateStarting {
-					s.report(task, swarm.TaskStateFailed, "")
+					s.report(task, swarm.TaskStateFailed, cluster.CauseHealthOverdue)
 				}
 			}
 			s.run(time.Minute)

@@ -37,8 +37,8 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 	case told.HealthTimeout == 0:
 		return fmt.Errorf("%w%s", c.stopUnhealthy(ctx), c.inheritedCheck(have))
 	case left <= 0:
-		return fmt.Errorf("%w; it did not become healthy within %s%s",
-			c.stopUnhealthy(ctx), told.HealthTimeout, c.inheritedCheck(have))
+		return overdueError{fmt.Errorf("%w; it did not become healthy within %s%s",
+			c.stopUnhealthy(ctx), told.HealthTimeout, c.inheritedCheck(have))}
 	default:
 		c.mu.Lock()
 		c.checkOrigin = c.inheritedCheck(have)
@@ -132,6 +132,7 @@ func (c *Controller) ShowsHealth(text string) bool {
 type overdueError struct{ cause error }
 
 func (e overdueError) Error() string { return statuscode.HealthOverdue.Text(e.cause) }
+func (e overdueError) Unwrap() error { return e.cause }
 
 // Overdue returns an error if the container has used up its retries without ever being healthy.
 func (c *Controller) Overdue() error {

@@ -68,13 +68,18 @@ func TestFirstHealthCheck(t *testing.T) {
 		}
 	})
 
-	t.Run("a bad update fails before the timeout", func(t *testing.T) {
-		const longTimeout = brief + ", labels: [miniswarm.update.ready-timeout=1h]"
-		c.printed(t, deploy(t, "bad", checked, `ports: ["8090:8000"]`, longTimeout)...)
+	t.Run("a slower release gets the ready timeout", func(t *testing.T) {
+		c.printed(t, deploy(t, "slower", checked, "environment: [LATE=0s]", brief)...)
+		c.printed(t, deploy(t, "slower", checked, "environment: [LATE=15s]", brief)...)
+	})
+
+	t.Run("a bad update fails at the timeout", func(t *testing.T) {
+		const timeout = brief + ", labels: [miniswarm.update.ready-timeout=12s]"
+		c.printed(t, deploy(t, "bad", checked, `ports: ["8090:8000"]`, timeout)...)
 		// The image's check asks a port on which this version does not listen.
-		bad := deploy(t, "bad", checked, `ports: ["8090:9000"], command: "hold :9000"`, longTimeout)
+		bad := deploy(t, "bad", checked, `ports: ["8090:9000"], command: "hold :9000"`, timeout)
 		for range 2 {
-			c.failure(t, bad, "paused", "not healthy in time", "start_period", "connection refused")
+			c.failure(t, bad, "paused", "not healthy in time", "ready-timeout", "connection refused")
 		}
 		if conn, err := net.DialTimeout("tcp", c.addr("vm1", 8090), time.Second); err == nil {
 			conn.Close()
@@ -86,7 +91,7 @@ func TestFirstHealthCheck(t *testing.T) {
 
 	t.Run("a first deployment fails at the timeout", func(t *testing.T) {
 		c.failure(t, deploy(t, "never", checked, "environment: [LATE=1h], stop_grace_period: 1s",
-			"labels: [miniswarm.update.ready-timeout=12s]"), "did not become ready", "unhealthy", "start_period")
+			"labels: [miniswarm.update.ready-timeout=12s]"), "did not become ready", "unhealthy", "ready-timeout")
 	})
 
 	t.Run("other services fail as in Swarm", func(t *testing.T) {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -104,7 +105,11 @@ func playOtherProtocols(s *rolloutStack) {
 
 func playSlowHealth(s *rolloutStack) {
 	check := composeKeys{"test": []string{"CMD", "/behave", "http://127.0.0.1:8000/healthz"}, "interval": "2s"}
-	s.services["web"] = rolloutService{version: "v1", does: "-start 15s", keys: composeKeys{"healthcheck": check}}
+	keys := composeKeys{"healthcheck": check}
+	if s.limit = afterReadyTimeout; os.Getenv("MINISWARM_TEST_ALL") != "1" { // the default takes five minutes
+		keys["deploy"] = composeKeys{"labels": composeKeys{"miniswarm.update.ready-timeout": "40s"}}
+	}
+	s.services["web"] = rolloutService{version: "v1", keys: keys}
 	s.succeeds(s.deploy())
 	s.edit("web", "v2", behaving("-start 15s"))
 	s.succeeds(s.deploy())

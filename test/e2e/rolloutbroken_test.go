@@ -126,8 +126,8 @@ func brokenBehaviors() []rolloutBehavior {
 			web:     rolloutService{ports: []int{8000}, startFirst: true, rollsBack: true, imageCheck: true},
 			v2:      map[string]string{"web": "-unhealthy"},
 			command: byDeploy,
-			cause:   `the check has failed`,
-			runs:    "web:v1",
+			cause:   `the check has failed`, mayStillStart: true,
+			runs: "web:v1",
 		},
 		{ // The worker outlives its monitor period, but not the release.
 			name:    "worker-crashes-late",

@@ -306,8 +306,8 @@ func goodBehaviors() []rolloutBehavior {
 			runs:    "web:v2 web:v2",
 		},
 		{
-			name: "service-rollback",
-			web:  rolloutService{ports: []int{8000}, replicas: 2, imageCheck: true},
+			name: "service-rollback", mayStillStart: true,
+			web: rolloutService{ports: []int{8000}, replicas: 2, imageCheck: true},
 			history: func(s *rolloutStack) {
 				s.edit("web", "broken", behaving("-unhealthy"))
 				s.fails(s.deploy())

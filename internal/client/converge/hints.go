@@ -26,7 +26,8 @@ var taskHints = []struct {
 	code *statuscode.Code
 	hint string
 }{
-	// It comes first, because the error has the check's output, which may be any text.
+	// These come first, because the error has the check's output, which may be any text.
+	{statuscode.HealthOverdue, "If it is just slow to start, raise miniswarm.update.ready-timeout in deploy.labels."},
 	{statuscode.Unhealthy, "If it is just slow to start, raise healthcheck.start_period or --health-start-period."},
 	{statuscode.PullRefused, "Check the image's name. For a private image, run 'docker login', then add " +
 		"--with-registry-auth."},
