@@ -25,8 +25,9 @@ const (
 // waitForListeners gives a container without a health check time to open its published ports and the ports of its
 // domains, so that it gets no traffic before it listens. This covers ports that are in no baseline (the record of how
 // the last good version listened), as at a first start. The wait is a few seconds. It is longer while all ports are
-// closed and one is likely to open: the image exposes it, or the version has run before, as in a rollback or failover.
-// It returns early if the container exits.
+// closed and one is likely to open: the image exposes it, the version has run before, as in a rollback or failover, or
+// the replica is new in a stack, whose release must not succeed before the program has started. It returns early if the
+// container exits.
 func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
 	ports, exposed := c.servedPorts(), c.allExposedPorts()
 	promised := slices.ContainsFunc(ports, func(p uint16) bool { return slices.Contains(exposed, p) })
@@ -51,8 +52,8 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 		age, longest := time.Since(started), max(tasktime.ListenGrace, min(now.Timeout, lenientTimeout))
 		awaitsExposedPort := promised && len(closed) == len(ports)
 		hasRunBefore := now.Rollback || now.Failover
-		awaitsKnownVersion := hasRunBefore && len(open) == 0
-		if awaitsExposedPort || awaitsKnownVersion {
+		awaitsFirstPort := (hasRunBefore || c.isNewInStack()) && len(open) == 0
+		if awaitsExposedPort || awaitsFirstPort {
 			timeout = min(age+tasktime.ListenGrace, longest) // a program does not open all its ports at one moment
 		}
 		switch {

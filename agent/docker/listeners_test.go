@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
@@ -96,6 +98,21 @@ func TestStartWaitsForListeners(t *testing.T) {
 }
 
 // A daemon that ends meanwhile does not end the wait: the next one takes it up.
+func TestANewReplicaOfAStackThatCrashesBeforeItListensNeverRuns(t *testing.T) {
+	withBench(t, func(b *bench) {
+		b.e.SetImage("web:1", fake.Program{Exits: 40 * time.Second, ExitCode: 4})
+		b.rt.Listeners = func(int) (map[uint16]int, error) { return nil, nil }
+		task := b.task("web:1")
+		task.Endpoint = &swarm.Endpoint{Ports: []swarm.PortConfig{{TargetPort: 8000, PublishedPort: 80}}}
+		c := b.controller(task)
+		c.Readiness.Set(protocol.Readiness{Timeout: 5 * time.Minute, HealthTimeout: 5 * time.Minute, Lenient: true})
+		b.must(c.Prepare(b.Context()))
+		if err := c.Start(b.Context()); err == nil {
+			b.Error("the task counts as running")
+		}
+	})
+}
+
 func TestWaitForListenersContinuesAfterARestart(t *testing.T) {
 	withBench(t, func(b *bench) {
 		b.e.SetImage("web:1", fake.Program{})

@@ -80,11 +80,15 @@ func (c *Controller) closedPort(ctx context.Context) string {
 // leader does not hold the crashes of its clients against them. Waiting instead would hold up every worker that has the
 // image of a server.
 func (c *Controller) markIfNotListening() {
-	told, _ := c.Readiness.Get()
-	isNewInStack := told.HealthTimeout > 0 && c.task.Replaces == ""
-	if isNewInStack && c.Readiness.Cause() == "" && c.exposesWithoutListening() {
+	if c.isNewInStack() && c.Readiness.Cause() == "" && c.exposesWithoutListening() {
 		c.Readiness.setCause(cluster.CauseNotListening)
 	}
+}
+
+// isNewInStack reports whether the task is the first of a replica that 'miniswarm stack deploy' has made.
+func (c *Controller) isNewInStack() bool {
+	told, _ := c.Readiness.Get()
+	return told.HealthTimeout > 0 && c.task.Replaces == ""
 }
 
 // exposesWithoutListening reports whether the container exposes a port, but listens on no TCP port at all.

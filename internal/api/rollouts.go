@@ -63,6 +63,9 @@ func (a DomainResponse) Comparison() string {
 	if a.IsPort {
 		return a.String() + ", but worked before"
 	}
+	if a.Expected == 0 {
+		return a.String() + ", and has never worked"
+	}
 	return a.String() + ", but returned " + statusText(a.Expected) + " before"
 }
 

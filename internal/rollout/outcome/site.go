@@ -17,7 +17,7 @@ const (
 	BadResponseTimeout = 40 * time.Second
 	// siteErrorTimeout is how long a site whose replicas are ready may return errors. Visitors get them meanwhile.
 	siteErrorTimeout = 10 * time.Second
-	// newSiteTimeout is how long a new site may be down before that causes a warning.
+	// newSiteTimeout is how long a new site may be down, or return errors if it is required.
 	newSiteTimeout = 30 * time.Second
 	// unprobedTimeout is how long the check waits for a node that can probe.
 	unprobedTimeout = 30 * time.Second
@@ -43,6 +43,8 @@ type Site struct {
 	// Baseline is the status with the last good release. A New domain has none.
 	Baseline int
 	New      bool
+	// Required is set if a New domain must respond.
+	Required bool
 	// Timeout is how long it may be unavailable.
 	Timeout time.Duration
 	// Probes are ordered by time.
@@ -51,7 +53,7 @@ type Site struct {
 
 // Deadline returns from when on a bad probe decides the result. The site must have a probe.
 func (s Site) Deadline() time.Time {
-	if s.New { // it often listens before its database is initialized
+	if s.New && !s.Required {
 		return s.Probes[0].Time.Add(min(s.Timeout, newSiteTimeout))
 	}
 	return s.Probes[0].Time.Add(s.Timeout)
@@ -71,7 +73,7 @@ func EvaluateSite(s Site) SiteResult {
 	for _, p := range s.Probes {
 		if run.add(p) {
 			run.result.State = Succeeded
-			if !s.New && len(run.passed) == 0 && run.isMostlyBad() {
+			if (!s.New || s.Required) && len(run.passed) == 0 && run.isMostlyBad() {
 				run.result.State = Failed
 			}
 			break
@@ -118,8 +120,8 @@ func (r *siteRun) add(p Probe) (decided bool) {
 		return false
 	case !p.Time.Before(r.Deadline()):
 		return true
-	case r.New:
-		return false
+	case r.New: // it often listens before its database is initialized
+		return r.Required && !MayBeStarting(p.Status) && p.Time.Sub(r.errorsSince) >= newSiteTimeout
 	case MayBeStarting(p.Status): // but not if it mostly works, as with nginx's rate limit
 		return age >= BadResponseTimeout && !r.isMostlyBad()
 	case p.Status == NoResponse:

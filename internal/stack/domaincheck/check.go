@@ -34,6 +34,8 @@ type Check struct {
 	Services []*cluster.Service
 	// Expected is as in [cluster.DomainCheck].
 	Expected map[string]int
+	// Required has the URLs of the domains that must respond even if they never have.
+	Required map[string]bool
 }
 
 // sites yields the domains to check. A service has none if its checks are off, or if it is to have no replica.
@@ -152,8 +154,14 @@ func (c Check) Evaluate(probes Probes) api.ReleaseOutcome {
 		if d.IsPort() && !outcome.HasResponded(expected) { // it is new, unused, or speaks another protocol
 			continue
 		}
+		isRequired := c.Required[d.URL()] && outcome.IsDown(expected) // an earlier failure is no excuse
+		if isRequired {
+			expected, known = outcome.NoResponse, false
+		}
 		a := describe(svc, d, expected)
-		probed := outcome.Site{Baseline: expected, New: !known, Timeout: a.ReadyTimeout, Probes: probes[a.URL]}
+		probed := outcome.Site{
+			Baseline: expected, New: !known, Required: isRequired, Timeout: a.ReadyTimeout, Probes: probes[a.URL],
+		}
 		site := outcome.EvaluateSite(probed)
 		a = WithStatus(a, site.Status)
 		isRejected := site.Status == http.StatusBadRequest // unlike 404, it is rarely meant for visitors

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/network/domain"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -145,9 +147,29 @@ func (s *Stack) stillBroken(r *cluster.Release) (description string, unchecked b
 	return "", unchecked
 }
 
+// firstSites returns the URLs of the domains that a deployment releases for the first time. One that only moves to
+// another service, or replaces another name, keeps its history.
+func (s *Stack) firstSites(r *cluster.Release) map[string]bool {
+	good, first := cmp.Or(lastSuccess(s.history), &cluster.Release{}), make(map[string]bool)
+	for _, svc := range s.deployed(r) {
+		was := specNamed(good.Services, svc.Spec.Name)
+		for _, d := range domain.Of(&svc.Spec) {
+			first[d.URL()] = r.Restores == 0 && (was == nil || !cluster.HasDomain(was.Labels))
+		}
+	}
+	for _, spec := range good.Services {
+		for _, d := range domain.Of(&spec) {
+			delete(first, d.URL())
+		}
+	}
+	return first
+}
+
 // sitesOutcome returns the state of the newest release, whose services are ready.
 func (s *Stack) sitesOutcome(r *cluster.Release) api.ReleaseOutcome {
-	result := s.domainCheck(r.Expected).Evaluate(s.Probes)
+	check := s.domainCheck(r.Expected)
+	check.Required = s.firstSites(r)
+	result := check.Evaluate(s.Probes)
 	if err := s.snap.CheckFeature(cluster.FeatureDomainCheck); err != nil && len(result.Open) > 0 {
 		return api.ReleaseOutcome{
 			State: cluster.ReleaseSucceeded, Warnings: []string{"the domains went unchecked: " + err.Error()},

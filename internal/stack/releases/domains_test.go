@@ -326,3 +326,46 @@ func TestEditedFilesAreNoChangeOfTheMount(t *testing.T) {
 		}
 	}
 }
+
+func TestTheFirstReleaseOfASiteMustRespond(t *testing.T) {
+	const succeeded, failed = cluster.ReleaseSucceeded, cluster.ReleaseFailed
+	for _, c := range []struct {
+		name            string
+		status, seconds int // of the outage
+		isAdded         bool
+		want            cluster.ReleaseState
+	}{
+		{"errors", 500, 1000, false, failed},
+		{"no connection", outcome.NoConnection, 1000, false, failed},
+		{"added to a stack", 500, 1000, true, failed},
+		{"no page", 404, 1000, false, succeeded},
+		{"errors during the setup", 500, 25, false, succeeded},
+		{"a slow start", 502, 200, false, succeeded},
+	} {
+		s := newShop(t)
+		if c.isAdded {
+			s.deploy(php("app:1"))
+		}
+		deploy := func(seconds int) api.ReleaseOutcome {
+			s.outage = c.status
+			id := s.start(service("web", "app:1", withDomain), php("app:1"))
+			if result := s.poll(id, seconds); result.State != cluster.ReleaseRollingOut {
+				return result
+			}
+			s.outage = 0
+			return s.poll(id, 120)
+		}
+		if got := deploy(c.seconds); got.State != c.want {
+			t.Errorf("%s: %+v", c.name, got)
+		}
+		if c.want != failed {
+			continue
+		}
+		if got := deploy(c.seconds); got.State != failed {
+			t.Errorf("%s, once more: %+v", c.name, got)
+		}
+		if got := deploy(15); got.State != succeeded {
+			t.Errorf("%s, repaired: %+v", c.name, got)
+		}
+	}
+}
