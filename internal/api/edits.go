@@ -40,6 +40,8 @@ type EditCheck struct {
 	Obstacle string `json:",omitempty"`
 	// Withheld has the first few paths whose changes are not applied.
 	Withheld []string `json:",omitempty"`
+	// Authored has the first few of them that a person has changed, as opposed to a local copy of the data.
+	Authored []string `json:",omitempty"`
 	// Written is set if tasks have written to the volume.
 	Written bool `json:",omitempty"`
 	// SameAs is the volume's seed, if the edit would change none of its files.

@@ -53,19 +53,20 @@ func TestEditsArriveBesideWrittenFiles(t *testing.T) {
 	expectParts(t, read(), "code-1", "conf-1", "production")
 
 	sh("printf '\\2laptop' >app/db")
-	const withheld = "Edits NOT deployed: ./app (a.conf, a.py, b.py and more)"
-	expectEnd(c.miniswarm(t, "vm1", strings.Fields(deploy)...), withheld)
-	expectEnd(run(deploy+" --quiet"), withheld)
-	expectEnd(run(deploy+" --detach"), withheld)
-	expectParts(t, run("stack history merge"), "withheld edits: ./app (a.conf")
+	before := c.waitRunning(t, "merge_web", 1)
+	for _, flags := range []string{"", " --detach", " --dry-run"} {
+		c.exits(t, 1, deploy+flags, "the edit is NOT deployed", `includes "db"`)
+	}
+	expectSameContainers(t, before, c.waitRunning(t, "merge_web", 1))
 	expectParts(t, read(), "code-1", "conf-1", "production")
 
 	sh("echo conf-1 >app/a.conf; rm app/b.py")
 	expectEnd(run(deploy+" --quiet"), "Edits NOT deployed: ./app (db)")
 	expectParts(t, read(), "code-2", "production")
+	expectParts(t, run("stack history merge"), "withheld edits: ./app (db)")
 
 	write("a.py", "hotfix")
-	expectEnd(run("stack rollback --detach merge 1"), "Edits NOT deployed: volume "+volume+" (a.py, db)")
+	c.exits(t, 1, "stack rollback merge 1", "version of a.py", "Edits NOT deployed: volume "+volume+" (a.py, db)")
 	expectParts(t, run("stack history merge"), "withheld edits: volume "+volume)
 }
 
@@ -151,6 +152,7 @@ func TestARepairedFileIsReportedAsDeployed(t *testing.T) {
 	c.untilPrinted(t, read, "fixed")
 
 	deploy("fixed", crashes, 1) // the previous task writes as it stops
-	expectParts(t, deploy("again", "", 0), "has data that tasks wrote", "Edits NOT deployed")
+	expectParts(t, deploy("again", "", 1), "has data that tasks wrote", "NOT deployed")
+	deploy("fixed", "", 0)
 	expectNone(t, c.printed(t, strings.Fields(read)...), "again", "fixed")
 }

@@ -52,6 +52,9 @@ func IsCode(file string) bool { return Of(file) == Code }
 // IsSource reports whether people usually edit such a file.
 func IsSource(file string) bool { return slices.Contains([]Kind{Code, Config, JSON}, Of(file)) }
 
+// IsAuthored reports whether a change to such a file is hardly ever a program's.
+func IsAuthored(file string) bool { return Of(file) == Code || Of(file) == Config }
+
 // IsText reports whether a file that begins with these bytes is text.
 func IsText(start []byte) bool {
 	isControl := func(b byte) bool { return b < ' ' && !strings.ContainsRune("\t\n\v\f\r\x1b", rune(b)) }

@@ -101,6 +101,7 @@ func (r *release) run(
 	err = work(daemonclient.ForRelease(working, r.id))
 	if err == nil {
 		r.edits.check(working, r.env)
+		err = r.edits.failure()
 	}
 	stop()
 	reporter.Wait()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/miniswarm/miniswarm/internal/base/filekind"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
@@ -62,13 +64,18 @@ func (p *planner) warnOfReplicaVolumes() {
 			has = "may have"
 		}
 		for _, target := range written.targets {
-			if risk := replicadata.Risk(old.Spec, spec, target, hasOldNode); risk != "" {
-				text := fmt.Sprintf("%s %s data that tasks wrote, %s", target, has, risk)
-				p.warn("%v", p.stack.VolumeError(p.key(spec.Name), target, text))
-			}
 			keepsWrites := !written.isAssumed && !hasOldNode && !replicadata.IsConfigFile(target)
 			was, is := replicadata.MountAt(old.Spec, target), replicadata.MountAt(spec, target)
-			if keepsWrites && replicadata.IsEditedFile(was, is) {
+			isWithheld := keepsWrites && replicadata.IsEditedFile(was, is)
+			risk := replicadata.Risk(old.Spec, spec, target, hasOldNode)
+			text := fmt.Sprintf("%s %s data that tasks wrote, %s", target, has, risk)
+			switch located := p.stack.VolumeError(p.key(spec.Name), target, text); {
+			case isWithheld && filekind.IsAuthored(target):
+				p.refuse(located)
+			case risk != "":
+				p.warn("%v", located)
+			}
+			if isWithheld {
 				file := spec.Name + ":" + target // as 'service cp' names it
 				p.plan.withheld = append(p.plan.withheld, cluster.WithheldEdit{Volume: file, Directory: file})
 			}

@@ -97,7 +97,7 @@ func (b *rollback) run(ctx context.Context) (err error) {
 			r.end(ctx, outcomeOf(ctx, nil, true))
 		}
 		r.edits.print(b.env)
-		return nil
+		return r.edits.failure()
 	}
 	report, err := r.run(ctx, false, func(ctx context.Context) error { return b.wait(ctx, r) })
 	if err == nil && b.request.Undo == "" { // otherwise the failed deployment reports for both

@@ -27,6 +27,8 @@ type edits struct {
 	// edited has the volumes whose directories have changed in this deployment.
 	edited   []string
 	withheld []cluster.WithheldEdit
+	// authored has the withheld files of this release that a person has changed.
+	authored []string
 }
 
 // check adds the edits that the nodes have withheld, or will withhold.
@@ -50,11 +52,23 @@ func (e *edits) add(nodes []api.NodeSources) {
 			if !isWithheld {
 				continue
 			}
+			if isOfThisRelease {
+				e.authored = append(e.authored, n.Edits[volume].Authored...)
+			}
 			e.withheld = slices.DeleteFunc(e.withheld, func(w cluster.WithheldEdit) bool { return w.Volume == volume })
 			e.withheld = append(e.withheld,
 				cluster.WithheldEdit{Volume: volume, Directory: e.directories[volume], Files: files})
 		}
 	}
+}
+
+// failure returns an error if a person's work was withheld although no check before the release had foreseen it.
+func (e *edits) failure() error {
+	if len(e.authored) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the replicas lack this release's version of %s, because tasks have written to the volume; "+
+		"copy it with 'miniswarm service cp'", projectfiles.FileList(e.authored))
 }
 
 // sentence names the withheld edits, or is empty.

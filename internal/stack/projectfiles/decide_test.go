@@ -18,7 +18,8 @@ import (
 
 // world is a project in /p, and a cluster of vm1, vm2 and vm3.
 type world struct {
-	fileIDs map[string]string // by node
+	authored []string          // the withheld files that a person has changed
+	fileIDs  map[string]string // by node
 
 	dir         string
 	local       map[string]Local
@@ -155,6 +156,9 @@ func (w *world) response(q api.SourcesRequest) (a api.SourcesResponse) {
 			n.Obstacles = make(map[string]string)
 			for volume := range q.Seeds {
 				n.Obstacles[volume] = map[bool]string{true: "a task has changed it"}[in(w.changed)]
+				if w.authored != nil {
+					n.Edits = map[string]api.EditCheck{volume: {Written: true, Withheld: w.authored, Authored: w.authored}}
+				}
 			}
 		}
 		if w.kinds != nil {

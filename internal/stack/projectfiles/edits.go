@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/miniswarm/miniswarm/internal/base/filekind"
+
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -114,7 +116,7 @@ func combinedCheck(volume string, nodes []api.NodeSources) (sum api.EditCheck) {
 		if check.SameAs != sum.SameAs || check.Obstacle != "" {
 			sum.SameAs = ""
 		}
-		sum.Written = sum.Written || check.Written
+		sum.Written, sum.Authored = sum.Written || check.Written, append(sum.Authored, check.Authored...)
 		for _, file := range check.Withheld {
 			if !slices.Contains(sum.Withheld, file) {
 				sum.Withheld = append(sum.Withheld, file)
@@ -197,6 +199,22 @@ func (p *Plan) notDeployed(d decision) string {
 			FileList(files), name)
 	}
 	return p.heldBack[name]
+}
+
+// withholdsAuthored reports whether what [Plan.notDeployed] names includes a person's work. Otherwise only the local
+// copy of the data differs.
+func (p *Plan) withholdsAuthored(d decision) bool {
+	if len(d.edits) > 0 {
+		mayBeOlder := p.mayUpload(d) && d.local.Err == nil
+		return !mayBeOlder && slices.ContainsFunc(d.edits, filekind.IsAuthored)
+	}
+	name := p.volumeOf(d)
+	if check := p.checks[name]; check.Written || p.heldBack[name] == "" {
+		return len(check.Authored) > 0
+	}
+	// No node has compared the files, so any of them may be the edited one.
+	listing, _ := List(d.root, p.Covered(d.root)...)
+	return slices.ContainsFunc(slices.Collect(maps.Keys(listing)), filekind.IsAuthored)
 }
 
 // FileList names the first few files.

@@ -174,7 +174,7 @@ func TestEditsOfAnOutdatedCopy(t *testing.T) {
 		{mount: "./a.conf:ro", differs: true, withheld: true, want: "bind"},
 		{mount: "./a.conf", differs: true, want: "bind"},
 		{mount: "./a.conf", modified: true, want: "bind"},
-		{mount: "./a.conf", modified: true, differs: true, withheld: true, want: "bind"},
+		{mount: "./a.conf", modified: true, differs: true, withheld: true, want: "refused"},
 	} {
 		w := newServer()
 		w.dir, w.drained = t.TempDir(), "vm2 vm3"

@@ -63,7 +63,9 @@ func (p *Plan) Lines() (lines []Line) {
 		for _, text := range p.notes(d) {
 			add(Note, text)
 		}
-		if why := p.notDeployed(d); why != "" {
+		if why := p.notDeployed(d); why != "" && p.withholdsAuthored(d) {
+			add(Refusal, why)
+		} else if why != "" {
 			add(Warning, why)
 		}
 		for _, text := range p.warnings(d) {

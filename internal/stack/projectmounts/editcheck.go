@@ -96,10 +96,12 @@ func (s *Store) checkEdit(ctx context.Context, v volume.Volume, req api.EditRequ
 
 // resultOf describes an edit. m is nil if it is no merge.
 func resultOf(m merge, err error) api.EditCheck {
-	check := api.EditCheck{Written: m != nil, Withheld: m.files(conflict, skipData, keep)}
+	check := api.EditCheck{Written: m != nil, Withheld: m.files(conflict, skipData, keep), Authored: m.authored(conflict)}
 	if err != nil {
 		check.Obstacle, check.Withheld = err.Error(), m.files(apply, conflict, skipData, keep)
+		check.Authored = m.authored(apply, conflict)
 	}
+	check.Authored = check.Authored[:min(len(check.Authored), cluster.MaxWithheldFiles)]
 	check.Withheld = check.Withheld[:min(len(check.Withheld), cluster.MaxWithheldFiles)]
 	return check
 }

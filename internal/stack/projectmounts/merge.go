@@ -112,3 +112,17 @@ func (m merge) files(actions ...action) (paths []string) {
 	}
 	return paths
 }
+
+// authored returns those paths with these actions that a person has changed: code, configuration, and files that the
+// volume has and no task has touched.
+func (m merge) authored(actions ...action) (paths []string) {
+	for _, a := range actions {
+		for _, d := range m[a] {
+			isUntouched := d.have.Mode.IsRegular() && d.have.Content != "" && !d.changed
+			if filekind.IsAuthored(d.path) || isUntouched {
+				paths = append(paths, d.path)
+			}
+		}
+	}
+	return paths
+}

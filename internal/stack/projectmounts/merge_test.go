@@ -84,6 +84,24 @@ func TestEditOfAWrittenVolume(t *testing.T) {
 	}
 }
 
+func TestAPersonsEditIsToldFromACopyOfTheData(t *testing.T) {
+	for name, c := range map[string]struct{ seed, written, next, authored string }{
+		"model and labels": {"labels.txt=1 m1=\x01", "x=t", "labels.txt=2 m1=\x01 m2=\x02", "labels.txt"},
+		"new config":       {"db=\x01", "db=\x03", "a.conf=2 db=\x02", "a.conf"},
+		"conflict":         {"a.py=1", "a.py=t", "a.py=2", "a.py"},
+		"beside code":      {"a.ini=1 a.py=1", "a.ini=t", "a.ini=2 a.py=2", "a.ini"},
+		"deployed code":    {"a.py=1 db=\x01", "db=\x03", "a.py=2 db=\x02", ""},
+		"database":         {"CURRENT=1 db=\x01", "CURRENT=t db=\x03", "CURRENT=2 db=\x02", ""},
+		"new block":        {"wal=\x01", "wal=\x03", "b/chunks=\x02 b/meta.json=2 wal=\x02", ""},
+		"state":            {"db.json=1", "db.json=t", "db.json=2", ""},
+	} {
+		check := writtenVolume(t, c.seed, c.written).deploy(c.next)
+		if len(check.Withheld) == 0 || strings.Join(check.Authored, " ") != c.authored {
+			t.Errorf("%s: got %+v, want %q", name, check, c.authored)
+		}
+	}
+}
+
 func TestMergeIsRolledBackAndRepeated(t *testing.T) {
 	n := writtenVolume(t, "a.py=1 old.conf=1", "own=t")
 	for _, step := range [][2]string{
