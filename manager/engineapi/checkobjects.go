@@ -164,6 +164,7 @@ func (c *objectCheck) apply(r *http.Request, req *api.CheckRequest) (valid []swa
 		if err := r.Context().Err(); err != nil {
 			return nil, err
 		}
+		specs.KeepCount(&spec, c.deployed(spec))
 		err := specs.Normalize(&spec, apiversion.Of(r))
 		if err == nil {
 			err = sim.Apply(c.serviceRequest(spec, planned))
@@ -177,10 +178,18 @@ func (c *objectCheck) apply(r *http.Request, req *api.CheckRequest) (valid []swa
 	return valid, nil
 }
 
+// deployed returns the service that a spec updates, or nil.
+func (c *objectCheck) deployed(spec swarm.ServiceSpec) *cluster.Service {
+	if old := c.renamed.ServiceNamed(spec.Name); old != nil && inSameStack(old.Spec.Labels, spec.Labels) {
+		return old
+	}
+	return nil
+}
+
 // serviceRequest returns the change of a service, after the secrets and configs that neither exist nor are planned.
 func (c *objectCheck) serviceRequest(spec swarm.ServiceSpec, planned map[string]bool) *dryrun.Request {
 	req := &dryrun.Request{Services: []dryrun.Service{{Spec: spec}}}
-	if old := c.renamed.ServiceNamed(spec.Name); old != nil && inSameStack(old.Spec.Labels, spec.Labels) {
+	if old := c.deployed(spec); old != nil {
 		req.Services[0].ID = old.ID
 		req.Services[0].Spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate // a deployment keeps it
 	}

@@ -71,6 +71,9 @@ func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req d
 		if spec.Name == "" {
 			spec.Name = randomName()
 		}
+		if id := req.Services[i].ID; id != "" && req.Release != nil {
+			specs.KeepCount(spec, serviceBeforeUpdate(c, id))
+		}
 		if err := specs.Normalize(spec, apiversion.Of(r)); err != nil {
 			return err
 		}

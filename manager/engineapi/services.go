@@ -92,6 +92,7 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 		spec.Name = randomName()
 	}
 	asked := settings.Replicas(&spec)
+	countInFile := isPartOfRelease(r) && specs.KeepCount(&spec, nil)
 	if err := specs.Normalize(&spec, apiversion.Of(r)); err != nil {
 		return err
 	}
@@ -143,6 +144,7 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 		svc.ID, svc.Spec = id, resolved
 		svc.FileRestrictions = admit.FileRestrictions(snap, &spec, nil, nil)
 		svc.WaitsForData = replicadata.WaitsByDefault(snap, svc)
+		svc.CountInFile = countInFile && snap.CheckFeature(cluster.FeatureCountInFile) == nil
 		jobs.StartRun(svc)
 		ofCluster = append(ofCluster, specs.DomainWarnings(snap, resolved, nil)...)
 		ofCluster = append(ofCluster, volumeplace.Warnings(snap, nil, svc)...)
@@ -188,6 +190,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		return apierror.BadRequest("invalid registryAuthFrom '%s'", creds.From)
 	}
 	asked := settings.Replicas(&spec)
+	countInFile := isPartOfRelease(r) && specs.KeepCount(&spec, serviceBeforeUpdate(c, r.PathValue("id")))
 	if err := specs.Normalize(&spec, apiversion.Of(r)); err != nil {
 		return err
 	}
@@ -278,7 +281,9 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		ofChange = append(ofChange, volumeplace.Warnings(snap, svc, &next)...)
 		ofChange = append(ofChange, releases.Undone(snap, r.Header.Get(api.HeaderRelease), svc, next.Spec)...)
 		jobs.AfterUpdate(&next, svc)
-		if !isPartOfRelease(r) {
+		if isPartOfRelease(r) {
+			next.CountInFile = countInFile && snap.CheckFeature(cluster.FeatureCountInFile) == nil
+		} else {
 			next.DomainCheck = domaincheck.Open(snap, svc, &next, before)
 		}
 		if svc.Version.Index != version { // Docker checks the version last, too

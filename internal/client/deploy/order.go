@@ -65,7 +65,11 @@ func (f *facts) steps(waves [][]string) (steps []deployStep) {
 				}
 				if add(other); wanted.clashes(held[other]) {
 					held[other] = wanted.takenFrom(held[other])
-					steps = append(steps, deployStep{spec: held[other], after: step.after, releasesPorts: true})
+					release := deployStep{spec: held[other], after: step.after, releasesPorts: true}
+					if mode := specs[other].Mode.Replicated; mode != nil && mode.Replicas == nil {
+						release.spec.Mode = specs[other].Mode // the leader would take the count for the file's
+					}
+					steps = append(steps, release)
 				}
 			}
 		}
