@@ -58,7 +58,7 @@ func (w Waiter) conclude(
 	ctx context.Context, id string, quiet bool, monitor *serviceMonitor, svc swarm.Service, err error,
 ) error {
 	switch {
-	case errors.Is(err, ErrRemoved):
+	case errors.Is(err, ErrRemoved), errors.Is(err, ErrOverridden):
 		return err
 	case errors.Is(err, ErrUnknown):
 		return advice.Add(err, "The cluster accepted the change, so you need not repeat it; "+
@@ -143,13 +143,15 @@ func (w Waiter) watchTasks(
 		s, exists := states[id]
 		svc, current := s.service, outcome.NewestBySlot(s.tasks)
 		monitor.recordFailures(svc, s.tasks)
-		switch {
+		switch overridden := w.checkCount(svc); {
 		case err != nil:
 			return svc, err
 		case !exists:
 			return svc, errRemoved(w.ServiceName(id))
 		case s.result.State == outcome.Failed:
 			return svc, s.result.Err()
+		case overridden != nil:
+			return svc, overridden
 		case s.result.State != outcome.Succeeded:
 			if !out.quiet {
 				out.notice(monitor.explainLongWait(ctx, &w, s))
@@ -194,6 +196,11 @@ func (w Waiter) watchTasks(
 		}
 		shown = now
 	}
+}
+
+// isRollingBack reports whether a failed update is being undone, with its replica count.
+func isRollingBack(svc swarm.Service) bool {
+	return svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStateRollbackStarted
 }
 
 // mayStillRun reports whether a task is incomplete, or part of a job, for which Docker's display knows the end.

@@ -1,6 +1,7 @@
 package converge
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,4 +28,17 @@ func TestASlowConnectionAddsNoPollsAfterTheDisplayEnds(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAnOverriddenScalingFails(t *testing.T) {
+	for asked, want := range map[int]error{1: nil, 4: ErrOverridden} {
+		synctest.Test(t, func(t *testing.T) {
+			r, _, _ := startRollout(t, map[string]timeline{"web": runsAfter(0)}) // it has one replica
+			r.w.OfRelease = false
+			r.w.RememberCount("web", asked)
+			if err := r.w.Service(t.Context(), "web", true); !errors.Is(err, want) {
+				t.Errorf("scaled to %d: %v", asked, err)
+			}
+		})
+	}
 }

@@ -6,7 +6,13 @@ package converge
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/settings"
 
 	"github.com/docker/cli/cli/streams"
 	"github.com/docker/docker/client"
@@ -51,7 +57,8 @@ type Changes struct {
 	// Rollback is set if the command asks for a rollback, which is then no failure.
 	Rollback bool
 
-	names map[string]string // by id
+	names  map[string]string // by id
+	counts map[string]int    // by id
 }
 
 // RememberName notes the name of a service that is written or removed.
@@ -62,8 +69,31 @@ func (c *Changes) RememberName(id, name string) {
 	c.names[id] = name
 }
 
+// RememberCount notes the replica count to which the command has scaled a service.
+func (c *Changes) RememberCount(id string, count int) {
+	if c.counts == nil {
+		c.counts = make(map[string]int)
+	}
+	c.counts[id] = count
+}
+
 // ServiceName returns the name of a service, or its id if the name is not known.
 func (c *Changes) ServiceName(id string) string { return cmp.Or(c.names[id], id) }
+
+// ErrOverridden means that another command has changed the replica count that a command waits for.
+var ErrOverridden = errors.New("another command has scaled it")
+
+// checkCount returns [ErrOverridden] if a service no longer has the replica count that the command has given it.
+func (w Waiter) checkCount(svc swarm.Service) error {
+	asked, isScaled := w.counts[svc.ID]
+	if w.Rollback || w.OfRelease || isRollingBack(svc) { // the count is not the command's to choose
+		return nil
+	}
+	if now := settings.Replicas(&svc.Spec); isScaled && now != asked && !settings.ScalingPolicyOf(&svc.Spec).On() {
+		return fmt.Errorf("service %s was not scaled to %d: %w to %d meanwhile", svc.Spec.Name, asked, ErrOverridden, now)
+	}
+	return nil
+}
 
 // once returns a hint, or "" if the command has shown it.
 func (w Waiter) once(hint string) string {

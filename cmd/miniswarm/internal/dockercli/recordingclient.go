@@ -9,6 +9,8 @@ import (
 	"io"
 	"sync"
 
+	"github.com/miniswarm/miniswarm/internal/settings"
+
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/streams"
 	"github.com/docker/docker/api/types/network"
@@ -160,6 +162,9 @@ func (r *recordingClient) ServiceUpdate(
 		resp.Warnings = append(resp.Warnings, r.domainFlags.warnings(old.domains, &spec)...)
 		r.Written = append(r.Written, id)
 		r.RememberName(id, spec.Name)
+		if count := settings.Replicas(&spec); count != old.replicas {
+			r.RememberCount(id, count)
+		}
 		if spec.TaskTemplate.ForceUpdate > old.task.ForceUpdate {
 			r.Forced = append(r.Forced, id)
 		}

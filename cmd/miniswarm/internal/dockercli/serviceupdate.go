@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/miniswarm/miniswarm/internal/settings"
+
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -27,7 +29,7 @@ type inspectedService struct {
 	task    swarm.TaskSpec // see imageAndForce
 	domains []cluster.Domain
 
-	replicasKeepingData int
+	replicas, replicasKeepingData int
 }
 
 // updateBasis returns the parts of a service on which a command may have based its update, in a comparable form.
@@ -46,7 +48,7 @@ func (r *recordingClient) ServiceInspectWithRaw(
 		r.rememberDomains(&s)
 		r.inspected.Store(s.ID, inspectedService{
 			s.Version, opts, updateBasis(s), imageAndForce(s.Spec.TaskTemplate), domain.Of(&s.Spec),
-			replicasKeepingData(&s.Spec),
+			settings.Replicas(&s.Spec), replicasKeepingData(&s.Spec),
 		})
 	}
 	return s, raw, err
