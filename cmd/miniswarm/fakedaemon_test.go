@@ -373,6 +373,9 @@ func (f *fakeDaemon) unlock(r *http.Request) (any, error) {
 func (f *fakeDaemon) node(r *http.Request) (any, error) {
 	for _, n := range f.nodes {
 		if id := r.PathValue("id"); n.ID == id || n.Description.Hostname == id {
+			if n.Spec.Role == swarm.NodeRoleManager && n.ManagerStatus == nil { // it was promoted
+				n.ManagerStatus = &swarm.ManagerStatus{Reachability: swarm.ReachabilityReachable}
+			}
 			return n, nil
 		}
 	}

@@ -1,8 +1,10 @@
 package dockercli
 
 import (
+	"bytes"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -59,19 +61,26 @@ func confirmRoleChange(rc *recordingCLI, cmd *cobra.Command) {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		// A manager that demotes itself cannot be asked afterwards. The command reports errors itself.
 		nodes, _ := rc.Client().NodeList(cmd.Context(), swarm.NodeListOptions{})
-		rc.out = streams.NewOut(rewordingWriter{rc.Cli.Out()})
-		if err := run(cmd, args); err != nil || rc.recorder().plan != nil {
+		promotes := cmd.Name() == "promote"
+		var confirmations bytes.Buffer
+		rc.out = streams.NewOut(rewordingWriter{&confirmations})
+		err := run(cmd, args)
+		if err == nil && promotes && rc.recorder().plan == nil {
+			promoted := slices.Sorted(maps.Keys(rc.recorder().nodeSpecs))
+			if err := awaitVotes(cmd.Context(), rc.recorder().APIClient, promoted); err != nil {
+				return err
+			}
+		}
+		rc.out = nil
+		fmt.Fprint(rc.Out(), confirmations.String())
+		if err != nil || rc.recorder().plan != nil {
 			return err
 		}
-		promotes, managers := cmd.Name() == "promote", 0
+		managers := 0
 		for _, n := range nodes {
 			_, named := rc.recorder().nodeSpecs[n.ID]
 			if named && promotes || !named && n.Spec.Role == swarm.NodeRoleManager {
 				managers++
-			}
-			if named && promotes && n.Status.State == swarm.NodeStateDown {
-				fmt.Fprintf(rc.Err(), "Node %s is down. It becomes a manager when it returns.\n",
-					n.Description.Hostname)
 			}
 		}
 		if managers == 2 {
