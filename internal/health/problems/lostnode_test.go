@@ -1,6 +1,7 @@
 package problems
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -54,5 +55,21 @@ func TestANodeThatHasLeftIsNoFailure(t *testing.T) {
 	want := Bad("nodes", "Run 'miniswarm node rm vm2'.", "vm2 has left the cluster")
 	if got := Nodes(snapshot(t, time.Now(), cluster.CreateOf(n)))[0]; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestNodesThatShareANameAreFound(t *testing.T) {
+	var changes []cluster.Change
+	for i, state := range []swarm.NodeState{swarm.NodeStateReady, swarm.NodeStateReady, swarm.NodeStateDown} {
+		n := &cluster.Node{}
+		n.ID, n.Description.Hostname = fmt.Sprint("n", i), "ubuntu"
+		n.Status = swarm.NodeStatus{State: state, Addr: fmt.Sprint("10.0.0.", i)}
+		changes = append(changes, cluster.CreateOf(n))
+	}
+	if got := fmt.Sprint(Nodes(snapshot(t, time.Now(), changes...))); !strings.Contains(got, "(10.0.0.0, 10.0.0.1)") {
+		t.Errorf("two ready nodes: %s", got)
+	}
+	if got := sharedNames(snapshot(t, time.Now(), changes[1:]...)); got != nil {
+		t.Errorf("a machine that has joined again: %v", got)
 	}
 }

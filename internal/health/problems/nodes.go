@@ -2,6 +2,9 @@ package problems
 
 import (
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -87,7 +90,26 @@ func Nodes(snap *cluster.Snapshot) []Finding {
 	if unavailable > 0 {
 		says += fmt.Sprintf(", %d paused or drained", unavailable)
 	}
-	return append(out, Good(check, "%s", says))
+	return append(append(out, sharedNames(snap)...), Good(check, "%s", says))
+}
+
+// sharedNames finds ready nodes with the same host name, as machines from one template have.
+func sharedNames(snap *cluster.Snapshot) (out []Finding) {
+	addresses := make(map[string][]string)
+	for n := range snap.Nodes() {
+		if n.Status.State == swarm.NodeStateReady {
+			addresses[nodename.Of(n)] = append(addresses[nodename.Of(n)], n.Status.Addr)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(addresses)) {
+		if all := addresses[name]; len(all) > 1 {
+			slices.Sort(all)
+			out = append(out, Bad("nodes", "Rename all but one with 'hostnamectl set-hostname NAME'.",
+				"%d nodes are named %s (%s), so messages and node.hostname constraints cannot tell them apart",
+				len(all), name, strings.Join(all, ", ")))
+		}
+	}
+	return out
 }
 
 // startManager is the hint for an unreachable manager. After a restart it may be locked, which only the manager itself
