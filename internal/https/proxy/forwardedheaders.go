@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -22,6 +23,7 @@ func (rs *routes) originOf(r *http.Request, peer netip.Addr, peerText string) (u
 	trusted := rs.trusts(peer)
 	removeUntrustedHeaders(r.Header, trusted)
 	if !trusted {
+		o.Port = portOf(o)
 		return o, peer
 	}
 	o.Host = cmp.Or(r.Header.Get("X-Forwarded-Host"), o.Host)
@@ -32,6 +34,7 @@ func (rs *routes) originOf(r *http.Request, peer netip.Addr, peerText string) (u
 	case "http", "ws":
 		o.Proto = "http"
 	}
+	o.Port = cmp.Or(r.Header.Get("X-Forwarded-Port"), portOf(o))
 	chain := strings.Join(r.Header["X-Forwarded-For"], ", ")
 	if chain == "" {
 		// Some balancers send only this header. One that passes on a client's would pass on its X-Forwarded-For too.
@@ -60,6 +63,17 @@ func (rs *routes) originOf(r *http.Request, peer netip.Addr, peerText string) (u
 		}
 	}
 	return o, client
+}
+
+// portOf returns the port that the client has asked for. A router may have forwarded it to ours.
+func portOf(o upstream.Origin) string {
+	if port := (&url.URL{Host: o.Host}).Port(); port != "" {
+		return port
+	}
+	if o.Proto == "https" {
+		return "443"
+	}
+	return "80"
 }
 
 // parseHop reads an address of X-Forwarded-For. Some proxies add the port.

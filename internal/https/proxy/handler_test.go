@@ -116,6 +116,19 @@ func TestForwardedHeadersCountOnlyFromListedProxies(t *testing.T) {
 	expect(t, summary(ask(r.connect(), head("GET /", "X-Forwarded-Proto: http"))), "308")
 }
 
+func TestReplicasLearnThePortOfTheClient(t *testing.T) {
+	r := onLoopback(t)
+	table := r.table(r.replica("a", func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, r.Header["X-Forwarded-Port"])
+	}))
+	r.apply(table)
+	expect(t, summary(ask(r.connectTLS(clientTLS(shop)), head("GET /", "X-Forwarded-Port: 1"))), "200 [443]")
+	expect(t, summary(ask(r.connectTLS(clientTLS(shop)), "GET / HTTP/1.1\r\nHost: shop.test:8443\r\n\r\n")), "200 [8443]")
+	r.apply(trusting(table, "127.0.0.0/8"))
+	expect(t, summary(ask(r.connect(), head("GET /", "X-Forwarded-Proto: https"))), "200 [443]")
+	expect(t, summary(ask(r.connect(), head("GET /", "X-Forwarded-Proto: https", "X-Forwarded-Port: 444"))), "200 [444]")
+}
+
 func TestNoVisitorChoosesItsAddress(t *testing.T) {
 	rs := &routes{trusted: trusting(Table{}, "10.0.0.0/8").Trusted}
 	for _, name := range []string{"X-Real-IP", "Client-IP", "True-Client-IP", "CF-Connecting-IP", "Client_IP"} {

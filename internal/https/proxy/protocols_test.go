@@ -107,7 +107,7 @@ func TestRequestsArriveAsTheClientGaveThem(t *testing.T) {
 	r := onLoopback(t)
 	r.route(r.replica("a", func(w http.ResponseWriter, req *http.Request) {
 		body, _ := io.ReadAll(req.Body)
-		for _, name := range []string{"X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip"} {
+		for name := range strings.FieldsSeq("X-Forwarded-For X-Forwarded-Host X-Forwarded-Port X-Forwarded-Proto X-Real-Ip") {
 			req.Header.Del(name)
 		}
 		fmt.Fprintf(w, "%s %v %s %v", req.Host, req.Header, body, req.Trailer)

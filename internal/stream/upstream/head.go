@@ -14,8 +14,8 @@ import (
 // This file writes the head of a request (its first line and headers) for a backend, and filters hop-by-hop headers.
 
 // Origin is what a backend is told about the client, in X-Forwarded-For, X-Forwarded-Host and X-Forwarded-Proto. These
-// replace the request's own, as does X-Real-IP if RealIP is set.
-type Origin struct{ For, Host, Proto, RealIP string }
+// replace the request's own, as do X-Real-IP and X-Forwarded-Port if their fields are set.
+type Origin struct{ For, Host, Proto, RealIP, Port string }
 
 // isForgedBy reports whether a trailer could override the origin at a backend that merges trailers into the headers.
 func (o Origin) isForgedBy(name string, _ []string) bool {
@@ -60,7 +60,8 @@ func (q *Request) headers() iter.Seq2[string, string] {
 			case "Expect": // net/http has answered it, or will
 				continue
 			}
-			isReplaced := name == "X-Real-Ip" && o.RealIP != "" || name == "X-Forwarded-Prefix" && q.Prefix != ""
+			isReplaced := name == "X-Real-Ip" && o.RealIP != "" || name == "X-Forwarded-Prefix" && q.Prefix != "" ||
+				name == "X-Forwarded-Port" && o.Port != ""
 			if isReplaced || isHopByHop(name, connection) {
 				continue
 			}
@@ -71,6 +72,9 @@ func (q *Request) headers() iter.Seq2[string, string] {
 			}
 		}
 		if o.RealIP != "" && !yield("X-Real-Ip", o.RealIP) {
+			return
+		}
+		if o.Port != "" && !yield("X-Forwarded-Port", o.Port) {
 			return
 		}
 		if q.Prefix != "" && !yield("X-Forwarded-Prefix", q.Prefix) {
