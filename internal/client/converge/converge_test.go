@@ -36,7 +36,8 @@ func TestAnOverriddenScalingFails(t *testing.T) {
 			r, _, _ := startRollout(t, map[string]timeline{"web": runsAfter(0)}) // it has one replica
 			r.w.OfRelease = false
 			r.w.RememberCount("web", asked)
-			if err := r.w.Service(t.Context(), "web", true); !errors.Is(err, want) {
+			_, err := r.w.watchTasks(t.Context(), "web", &progressPrinter{quiet: true}, &serviceMonitor{}, nil)
+			if !errors.Is(err, want) {
 				t.Errorf("scaled to %d: %v", asked, err)
 			}
 		})
