@@ -9,13 +9,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// Encrypted overlay networks send their traffic between nodes through WireGuard tunnels. This file has the labels and
-// options that turn encryption on, and the WireGuard data that each node publishes to the others.
+// WireGuard tunnels carry encrypted overlay networks, and all container traffic of nodes with public addresses. This
+// file has the labels and options that control encryption, and the WireGuard data that each node publishes.
 
 const (
 	// OptionEncrypted is the driver option of an overlay network whose traffic between nodes is encrypted.
 	OptionEncrypted = "encrypted"
-	// LabelEncrypt is "true" on a cluster that encrypts all its overlay networks. Only init sets it.
+	// LabelEncrypt is "true" on a cluster that encrypts all its overlay networks, and "false" on one that does not
+	// encrypt between public addresses. Only init sets it.
 	LabelEncrypt = "miniswarm.encrypt"
 	// LabelKeyRotation is a label of the cluster. When its value changes, all nodes replace their WireGuard keys.
 	LabelKeyRotation = "miniswarm.key-rotation"
@@ -26,7 +27,31 @@ const (
 	labelWireGuard = "miniswarm.wireguard"
 )
 
-// EncryptsAll reports whether the cluster has LabelEncrypt. c may be nil.
+// EncryptionPolicy says when a node encrypts its container traffic with another node, if either has a public address.
+// It is empty if the node or the leader runs 0.10 or older, which do not.
+type EncryptionPolicy string
+
+const (
+	// EncryptNever is the policy in a cluster whose LabelEncrypt is "false".
+	EncryptNever EncryptionPolicy = "never"
+	// EncryptOnceReached is that of upgraded nodes, whose firewalls may block the tunnel.
+	EncryptOnceReached EncryptionPolicy = "once-reached"
+	// EncryptAlways is that of a node that has had its public address only since all nodes could encrypt.
+	EncryptAlways EncryptionPolicy = "always"
+)
+
+// FeaturePublicEncryption keeps out leaders that would not pass on [EncryptAlways].
+var FeaturePublicEncryption = Feature{10, "encryption between public addresses"}
+
+// sharedAddresses are those of carriers' NAT, and of VPNs such as Tailscale (RFC 6598).
+var sharedAddresses = netip.MustParsePrefix("100.64.0.0/10")
+
+// IsPublic reports whether an address is outside the ranges for private networks.
+func IsPublic(a netip.Addr) bool {
+	return a.IsGlobalUnicast() && !a.IsPrivate() && !sharedAddresses.Contains(a)
+}
+
+// EncryptsAll reports whether the cluster's LabelEncrypt is "true". c may be nil.
 func (c *Cluster) EncryptsAll() bool { return c != nil && c.Spec.Labels[LabelEncrypt] == "true" }
 
 // AsksForEncryption reports whether the driver has OptionEncrypted with any value but "false". d may be nil.
@@ -72,6 +97,8 @@ type WireGuard struct {
 	Manager bool `json:",omitempty"`
 	// Rotation is the value of the cluster's LabelKeyRotation.
 	Rotation string `json:",omitempty"`
+	// Policy is stored only if it is EncryptAlways. The others follow from the cluster's label and the node's version.
+	Policy EncryptionPolicy `json:",omitempty"`
 }
 
 // Equal reports whether all fields are equal. Either side may be nil.
@@ -80,11 +107,18 @@ func (w *WireGuard) Equal(o *WireGuard) bool {
 		return w == o
 	}
 	return w.Key == o.Key && w.Next == o.Next && w.Generation == o.Generation && w.Public == o.Public &&
-		w.Unsupported == o.Unsupported && w.Manager == o.Manager && w.Rotation == o.Rotation && maps.Equal(w.Sees, o.Sees)
+		w.Unsupported == o.Unsupported && w.Manager == o.Manager && w.Rotation == o.Rotation && w.Policy == o.Policy &&
+		maps.Equal(w.Sees, o.Sees)
 }
 
 // Translated reports whether the node is behind NAT. w may be nil.
 func (w *WireGuard) Translated() bool { return w != nil && w.Public.IsValid() }
+
+// Exposed reports whether a node with this data path address, or the router in front of it, has a public address. w may
+// be nil.
+func (w *WireGuard) Exposed(dataAddr netip.Addr) bool {
+	return IsPublic(dataAddr) || w != nil && IsPublic(w.Public)
+}
 
 // WireGuard returns what [WithWireGuard] has stored in the node's description.
 func (n *Node) WireGuard() WireGuard {

@@ -279,7 +279,7 @@ func (m *Mesh) reconcile(ctx context.Context) (changed bool, err error) {
 		m.underlay.measure(in.Peers)
 	}
 	in.UnderlayMTU, in.UnderlayDevice = m.underlay.mtu, m.underlay.device
-	errs = append(errs, m.applyTunnel(in))
+	errs = append(errs, m.applyTunnel(&in))
 	in.Ports, err = withinLimit(in.Ports, openfiles.Own())
 	errs = append(errs, err)
 	in.Ports = m.reserve(in.Ports, &errs)

@@ -40,7 +40,10 @@ func (m *Mesh) NarrowPaths(ctx context.Context) ([]NarrowPath, error) {
 	m.mu.Lock()
 	peers, overlays := m.input.Peers, slices.Clone(m.want.Overlays)
 	// WireGuard finds its MTU by itself, and the address of a node behind NAT may be another machine's.
-	peers = slices.DeleteFunc(slices.Clone(peers), func(p plan.Node) bool { return m.tunnel.Reached(p.ID) })
+	peers = slices.DeleteFunc(slices.Clone(peers), func(p plan.Node) bool {
+		m.choosePath(&m.input.Self, &p)
+		return p.TunnelOnly
+	})
 	m.mu.Unlock()
 	var probes []pathProbe
 	for _, p := range peers {

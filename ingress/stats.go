@@ -21,6 +21,8 @@ type Stats struct {
 	HostPorts []plan.PortKey
 	// Tunnel is the state of WireGuard.
 	Tunnel TunnelStatus
+	// Unencrypted has the ids of the nodes whose traffic should be encrypted because of a public address, and is not yet.
+	Unencrypted []string
 	// Repairs counts how often changes of other programs were repaired. RepairedAt is the time of the last repair.
 	Repairs    uint64
 	RepairedAt time.Time
@@ -50,7 +52,7 @@ func (m *Mesh) Stats() Stats {
 	defer m.stats.mu.Unlock()
 	if in := m.stats.uncounted; in != nil {
 		m.stats.now.Peers, m.stats.now.Gateways = countPeers(*in)
-		m.stats.now.HostPorts = nil
+		m.stats.now.HostPorts, m.stats.now.Unencrypted = nil, unencrypted(*in)
 		for _, p := range in.Ports {
 			if p.Addr.IsValid() {
 				m.stats.now.HostPorts = append(m.stats.now.HostPorts, p.Key())

@@ -8,12 +8,15 @@ import (
 	"slices"
 	"time"
 
+	objects "github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress/internal/wireguard"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
-// This file connects the mesh to its WireGuard tunnels (package wireguard). They carry encrypted networks, and all
-// traffic to indirect peers: nodes that plain VXLAN may not reach, because of NAT or a different IP version.
+// This file connects the mesh to its WireGuard tunnels (package wireguard). They carry encrypted networks, all traffic
+// from or to a public address, and all traffic to indirect peers: nodes that plain VXLAN may not reach, because of NAT
+// or a different IP version.
 
 // TunnelStatus describes a node's WireGuard tunnels, and TunnelPeer one of them.
 type (
@@ -25,23 +28,59 @@ type (
 // in [plan.Node.WireGuard].
 func (m *Mesh) KeysChanged() <-chan struct{} { return m.tunnel.Changed() }
 
-// applyTunnel starts, changes or removes WireGuard, and tells the plan how to reach the peers. It modifies in.Peers.
-func (m *Mesh) applyTunnel(in plan.Input) error {
+// applyTunnel starts, changes or removes WireGuard, and tells the plan in in how to reach the peers.
+func (m *Mesh) applyTunnel(in *plan.Input) error {
 	defer func() { m.kernel.SetTunnelNamespace(m.tunnel.Namespace()) }()
 	encrypted := slices.ContainsFunc(in.Networks, func(n plan.Network) bool { return n.Encrypted })
-	if !encrypted && !slices.ContainsFunc(in.Peers, m.indirect) {
+	// A node with a private address learns its own policy only after it has announced a key.
+	needed := func(p plan.Node) bool {
+		exposed := plan.PolicyBetween(&in.Self, &p) != objects.EncryptNever
+		return m.indirect(p) || exposed && cmp.Or(in.Self.Policy(), p.Policy()) != ""
+	}
+	if !encrypted && !slices.ContainsFunc(in.Peers, needed) {
 		return m.tunnel.Remove()
 	}
 	err := m.tunnel.Apply(time.Now(), in.Self, in.Peers, cmp.Or(in.VXLANPort, plan.DefaultVXLANPort)+1)
+	status := m.tunnel.Status()
 	for i := range in.Peers {
-		// Until a tunnel has worked, VXLAN is tried: a router may translate only the connections to the managers.
 		p := &in.Peers[i]
-		p.TunnelAddr, p.TunnelOnly = m.tunnel.Addr(p.ID), m.tunnel.Reached(p.ID)
+		m.choosePath(&in.Self, p)
+		encrypted = encrypted || p.Sealed
+		if s, ok := status.Peers[p.ID]; ok && p.Sealed {
+			// The networks' MTU leaves no room for WireGuard, which would split each full TCP segment in two.
+			in.UnderlayMTU = lowerMTU(in.UnderlayMTU, max(s.MTU+wireguard.VXLANOverhead, dualstack.MinMTU))
+		}
 	}
 	if !encrypted {
 		return nil // Run logs the error
 	}
 	return err
+}
+
+// choosePath sets the fields of a peer that say whether its packets pass through the tunnel.
+func (m *Mesh) choosePath(self, p *plan.Node) {
+	// Until a tunnel has worked, VXLAN is tried: a router may translate only the connections to the managers.
+	reached := m.tunnel.Reached(p.ID)
+	switch plan.PolicyBetween(self, p) {
+	case objects.EncryptAlways:
+		p.Sealed = true
+	case objects.EncryptOnceReached:
+		p.Sealed = reached || m.tunnel.Worked(p.ID)
+	}
+	p.TunnelAddr, p.TunnelOnly = m.tunnel.Addr(p.ID), reached || p.Sealed
+}
+
+// unencrypted returns the ids of the living peers with which this node exchanges plain text although one of the two has
+// a public address.
+func unencrypted(in plan.Input) (ids []string) {
+	for _, p := range in.Peers {
+		shared := func(n plan.Network) bool { return !n.Encrypted && p.Gateways[n.ID].IsValid() }
+		if p.Alive && !p.TunnelOnly && plan.PolicyBetween(&in.Self, &p) != objects.EncryptNever &&
+			slices.ContainsFunc(in.Networks, shared) {
+			ids = append(ids, p.ID)
+		}
+	}
+	return ids
 }
 
 func (m *Mesh) indirect(p plan.Node) bool { return wireguard.Indirect(&m.input.Self, &p) }

@@ -109,7 +109,7 @@ func (m *membership) checkNewNetwork(ctx context.Context) []doctor.Finding {
 				"the firewall was not checked for container traffic, because this node has no overlay network yet"))
 		}
 	}
-	return m.checkHostNetwork(ctx)
+	return append(checkup.NewTunnels(ctx, m.mesh), m.checkHostNetwork(ctx)...)
 }
 
 // expectsNetwork reports whether it is worth waiting longer for a node's first network, given the state of its routes.

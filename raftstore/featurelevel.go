@@ -75,6 +75,9 @@ func featureOfSpecs(snap *cluster.Snapshot, txn *cluster.Txn) (newest cluster.Fe
 		if deploysDomain(r) && snap.CheckFeature(cluster.FeatureDomainStatus) == nil {
 			newest = newest.Or(cluster.FeatureDomainStatus)
 		}
+		if alwaysEncrypts(txn.Changes[i].Node) && snap.CheckFeature(cluster.FeaturePublicEncryption) == nil {
+			newest = newest.Or(cluster.FeaturePublicEncryption)
+		}
 		svc, ok := txn.Changes[i].Object.(*cluster.Service)
 		if !ok {
 			continue
@@ -95,6 +98,15 @@ func featureOfSpecs(snap *cluster.Snapshot, txn *cluster.Txn) (newest cluster.Fe
 		newest = newest.Or(f)
 	}
 	return newest
+}
+
+// alwaysEncrypts reports whether a patch describes a node that never sends plain text. p may be nil.
+func alwaysEncrypts(p *cluster.NodePatch) bool {
+	if p == nil || p.Description == nil {
+		return false
+	}
+	n := cluster.Node{Node: swarm.Node{Description: *p.Description}}
+	return n.WireGuard().Policy == cluster.EncryptAlways
 }
 
 // withFeatureLevel returns a copy of txn that also sets the cluster's level. It is refused if a node has changed since

@@ -216,7 +216,7 @@ type Peer struct {
 	Addr string
 	// Attachments maps a network id to the node's address in the network, in CIDR form.
 	Attachments map[string]string
-	// WireGuard is nil if the node has no key and is not behind NAT.
+	// WireGuard is nil if the node has no key, is not behind NAT, and has no policy for a public address.
 	WireGuard *cluster.WireGuard `json:",omitempty"`
 	// Down is set if the node must not get traffic. The table keeps those of its replicas that have no other place to
 	// run. These replicas still get traffic as long as the machine responds to pings.

@@ -84,6 +84,7 @@ func (k *Kernel) Delete(ctx context.Context, d plan.Diff) error {
 	var errs []error
 	each(ctx, &errs, d.Addresses.Del, k.deleteAddress)
 	each(ctx, &errs, d.Rules.Del, k.deleteRule)
+	each(ctx, &errs, changedDevice(d), k.forgetLearned)
 	replaced := map[plan.Route]bool{} // the kernel does not tell routes apart by their MTU
 	for _, r := range d.Routes.Add {
 		r.MTU = 0

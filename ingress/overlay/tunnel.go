@@ -3,6 +3,7 @@ package overlay
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
@@ -60,6 +61,45 @@ func (k *Kernel) isolate(o plan.Overlay) error {
 		if err := k.nl.LinkSetIsolated(l, true); err != nil {
 			return fmt.Errorf("isolate bridge port %s: %w", l.Attrs().Name, err)
 		}
+	}
+	return nil
+}
+
+// changedDevice returns the removed flooding entries of the networks in which a peer may have moved between the plain
+// device and the tunnel device.
+func changedDevice(d plan.Diff) (moved []plan.Forward) {
+	added := map[string]bool{}
+	for _, f := range d.Forwards.Add {
+		added[f.Device] = true
+	}
+	for _, f := range d.Forwards.Del {
+		if plain, isTunnel := strings.CutSuffix(f.Device, plan.TunnelSuffix); f.MAC == (plan.MAC{}) &&
+			(isTunnel && added[plain] || added[f.Device+plan.TunnelSuffix]) {
+			moved = append(moved, f)
+		}
+	}
+	return moved
+}
+
+// forgetLearned removes what a VXLAN device and its bridge have learned about the containers of a peer. Their packets
+// would otherwise take the former device for minutes.
+func (k *Kernel) forgetLearned(f plan.Forward) error {
+	index, err := k.index(f.Device)
+	if err != nil {
+		return ignoreMissing(err)
+	}
+	entries, err := k.nl.NeighList(index, unix.AF_BRIDGE)
+	err = ignoreInterrupted(err)
+	for _, e := range entries {
+		if e.State&unix.NUD_PERMANENT == 0 && e.IP.Equal(f.Peer.AsSlice()) {
+			onBridge := netlink.Neigh{
+				LinkIndex: index, Family: unix.AF_BRIDGE, Flags: unix.NTF_MASTER, HardwareAddr: e.HardwareAddr,
+			}
+			err = errors.Join(err, ignoreMissing(k.nl.NeighDel(&e)), ignoreMissing(k.nl.NeighDel(&onBridge)))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("forget the MAC addresses behind %v on %s: %w", f.Peer, f.Device, err)
 	}
 	return nil
 }

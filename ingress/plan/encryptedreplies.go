@@ -5,9 +5,9 @@ import "net/netip"
 // encryptedReplies keeps replies to masqueraded clients, such as containers, inside an encrypted ingress network.
 // Replies are normally routed by their connection mark. They lose it when a firewall flushes all rules, and then follow
 // the main routing table, unencrypted. So these clients do not get their node's address as source, but dummySource,
-// whose route leads to the VXLAN device that sends through WireGuard.
+// whose route leads to a VXLAN device, which has no destination for it.
 func (b *builder) encryptedReplies() {
-	if b.ingress == nil || !b.ingress.Tunnel {
+	if !b.encryptsIngress() {
 		return
 	}
 	b.out.Table.Base.Source = dummySource

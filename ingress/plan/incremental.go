@@ -274,7 +274,7 @@ func sameServices(a, b Input) bool {
 // sameNode compares what a plan depends on, except the gateways.
 func sameNode(a, b Node) bool {
 	return a.ID == b.ID && a.Underlay == b.Underlay && a.Alive == b.Alive && a.Kept == b.Kept &&
-		a.TunnelAddr == b.TunnelAddr && a.TunnelOnly == b.TunnelOnly && a.public() == b.public()
+		a.TunnelAddr == b.TunnelAddr && a.TunnelOnly == b.TunnelOnly && a.Sealed == b.Sealed && a.public() == b.public()
 }
 
 func cloneInput(in Input) Input {

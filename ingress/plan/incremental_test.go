@@ -73,6 +73,7 @@ func TestIncrementalAgreesWithBuild(t *testing.T) {
 					peer.Underlay = ip(9, 1+r.IntN(12))
 				case n == 23:
 					peer.TunnelAddr, peer.TunnelOnly = ip(8, int(peer.ID[1])), r.IntN(3) == 0
+					peer.Sealed = peer.TunnelOnly && r.IntN(2) == 0
 				case n == 24:
 					peer.Gateways[in.Networks[k/2].ID] = ip(k/2, 100+10*r.IntN(3)+int(peer.ID[1]))
 				case n == 25:

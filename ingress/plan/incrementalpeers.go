@@ -69,10 +69,11 @@ func independent(changed map[string]bool, old []Node, in Input) bool {
 // addExamples adds one more peer to ids for each way by which peers are reached. A plan of these peers has the rules,
 // devices and settings that peers share, also without the changed ones.
 func addExamples(ids map[string]bool, peers []Node) {
-	seen := map[bool]bool{} // by TunnelOnly
-	for i := 0; i < len(peers) && len(seen) < 2; i++ {
-		if p := &peers[i]; !ids[p.ID] && !seen[p.TunnelOnly] {
-			seen[p.TunnelOnly], ids[p.ID] = true, true
+	seen := map[[2]bool]bool{}
+	for i := range peers {
+		p := &peers[i]
+		if way := [2]bool{p.TunnelOnly, p.Sealed}; !seen[way] && !ids[p.ID] {
+			seen[way], ids[p.ID] = true, true
 		}
 	}
 }

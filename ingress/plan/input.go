@@ -69,9 +69,10 @@ type Node struct {
 	// WireGuard is what the node has announced for tunnels, or nil. It is never modified.
 	WireGuard *cluster.WireGuard
 	// TunnelAddr is the peer's address inside WireGuard. TunnelOnly is set if networks without encryption use the tunnel
-	// too, because VXLAN alone does not reach the peer. The Mesh sets both.
+	// too. Sealed is set with it if the reason is a public address, so that no plain text may pass. The Mesh sets them.
 	TunnelAddr netip.Addr
 	TunnelOnly bool
+	Sealed     bool
 }
 
 // Network is an overlay network.

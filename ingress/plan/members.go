@@ -18,6 +18,9 @@ func (b *builder) members() {
 // Nodes that are down stay members: they may only be cut off from the managers.
 func memberAddresses(peers []Node, version func(netip.Addr) bool) (all []netip.Addr) {
 	for i := range peers {
+		if peers[i].Sealed {
+			continue // anybody can forge its address
+		}
 		for _, a := range [2]netip.Addr{peers[i].Underlay, peers[i].public()} {
 			if version(a) {
 				all = append(all, a)

@@ -3,14 +3,19 @@ package plan
 import (
 	"net/netip"
 	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // A network has up to two VXLAN devices. The packets of one cross the underlay as they are. Those of the other, the
 // tunnel device, pass through WireGuard. An encrypted network has only the tunnel device. Other networks have it too
 // while they have a peer that is reached through WireGuard only.
 
+// TunnelSuffix follows the name of a network's plain device in that of its tunnel device.
+const TunnelSuffix = "W"
+
 // TunnelName returns the name of a network's VXLAN device whose packets pass through WireGuard.
-func TunnelName(networkID string) string { return VXLANName(networkID) + "W" }
+func TunnelName(networkID string) string { return VXLANName(networkID) + TunnelSuffix }
 
 // RuleDropReplies is the priority of the rule that drops replies whose entry node has no route any more. Without the
 // rule, they would leave an encrypted ingress network by the machine's default route.
@@ -29,6 +34,33 @@ func (b *builder) source() netip.Addr {
 		return self.Underlay
 	}
 	return dummySource
+}
+
+// PolicyBetween returns when two nodes encrypt networks that do not ask for it. Both nodes get the same result.
+func PolicyBetween(a, b *Node) cluster.EncryptionPolicy {
+	either := func(p cluster.EncryptionPolicy) bool { return a.Policy() == p || b.Policy() == p }
+	switch {
+	case !a.WireGuard.Exposed(a.Underlay) && !b.WireGuard.Exposed(b.Underlay), either(cluster.EncryptNever):
+		return cluster.EncryptNever
+	case either(cluster.EncryptAlways):
+		return cluster.EncryptAlways
+	case either(""):
+		return ""
+	}
+	return cluster.EncryptOnceReached
+}
+
+// Policy returns the node's own policy.
+func (n *Node) Policy() cluster.EncryptionPolicy {
+	if n.WireGuard == nil {
+		return ""
+	}
+	return n.WireGuard.Policy
+}
+
+// encryptsIngress reports whether the ingress network must not carry plain text, to all peers or to some.
+func (b *builder) encryptsIngress() bool {
+	return b.ingress != nil && (b.ingress.Tunnel || slices.ContainsFunc(b.in.Peers, func(p Node) bool { return p.Sealed }))
 }
 
 // throughTunnel returns the tunnel device of o's network.
@@ -57,7 +89,7 @@ func (b *builder) ingressDevice(p *Node) string {
 
 // tunnels adds the tunnel devices of networks without encryption.
 func (b *builder) tunnels() {
-	if b.ingress != nil && b.ingress.Tunnel {
+	if b.encryptsIngress() {
 		b.out.Rules = append(b.out.Rules, Rule{Priority: RuleDropReplies, Mark: MarkServing, Mask: MarkSideMask})
 	}
 	if b.ingress != nil && b.in.Self.Underlay.Is6() {

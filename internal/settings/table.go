@@ -70,10 +70,9 @@ var (
 // Settings of the cluster that miniswarm adds.
 var (
 	Encrypt = add(Setting{
-		Name: "encrypt", Scope: Cluster, Label: cluster.LabelEncrypt, Type: Bool, Default: "false", When: AtCreation,
-		Help:     "Encrypt all traffic between containers on different nodes",
-		FromFlag: onlyIfTrue,
-		Check:    checkExactly(cluster.LabelEncrypt, "true", "false"),
+		Name: "encrypt", Scope: Cluster, Label: cluster.LabelEncrypt, Type: Bool, When: AtCreation,
+		Help:  "Encrypt container traffic between all nodes (default: only if one has a public address)",
+		Check: checkExactly(cluster.LabelEncrypt, "true", "false"),
 	})
 	KeyRotation = add(Setting{
 		Name: "rotate-network-keys", Scope: Cluster, Label: cluster.LabelKeyRotation, Type: Bool, When: AtUpdate,

@@ -28,6 +28,8 @@ type meshTable struct {
 	stores    members.Stores
 	// keyRotation is the value of the cluster's label for new WireGuard keys.
 	keyRotation string
+	// optsOut is set if the cluster does not encrypt between public addresses, which never changes.
+	optsOut bool
 
 	changedNodes, changedServices map[string]bool   // by id
 	changedTasks                  map[string]string // service id by task id
@@ -52,6 +54,7 @@ func newMeshTable(snap *cluster.Snapshot) *meshTable {
 	m.forgetChanges()
 	if c := snap.Cluster(); c != nil {
 		m.current.DataPathPort, m.current.Key = uint16(c.DataPathPort), c.MeshKey
+		m.optsOut = optsOut(c)
 		m.observeKeyRotation(c)
 	}
 	m.current.Digest = digest("", m.current)

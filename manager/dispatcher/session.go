@@ -266,7 +266,7 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 			"decide which of the two clusters to keep: docs/recovery.md has the steps for either choice",
 			s.nodeID, cluster.EpochTime(h.Epoch).Format(time.RFC3339))}
 	}
-	if h.WireGuard == nil && s.d.cfg.Store.Snapshot().Cluster().EncryptsAll() {
+	if cannotEncrypt(s.d.cfg.Store.Snapshot(), h) {
 		refused := &protocol.Refused{Reason: ErrCannotEncrypt.Error()}
 		return errors.Join(explainedError{ErrCannotEncrypt}, s.send(protocol.ToAgent{Refused: refused}))
 	}

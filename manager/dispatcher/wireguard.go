@@ -15,9 +15,51 @@ import (
 // message of its session. The leader stores it in the node's description, and passes it to all nodes in the routing
 // table (meshTable).
 
-// ErrCannotEncrypt refuses a node of a version without WireGuard.
+// ErrCannotEncrypt refuses a node whose version would send plain text where the cluster allows none.
 var ErrCannotEncrypt = errors.New("this cluster encrypts traffic between nodes, and the refused node's version of " +
 	"miniswarm cannot; upgrade miniswarm on the refused node")
+
+// cannotEncrypt reports whether the node of a hello must be refused with [ErrCannotEncrypt].
+func cannotEncrypt(snap *cluster.Snapshot, h *protocol.Hello) bool {
+	if encryptsPublic(h.Description) {
+		return false
+	}
+	for n := range snap.Nodes() {
+		if n.WireGuard().Policy == cluster.EncryptAlways {
+			return true
+		}
+	}
+	return h.WireGuard == nil && snap.Cluster().EncryptsAll()
+}
+
+// encryptsPublic reports whether a node's version encrypts between public addresses.
+func encryptsPublic(d swarm.NodeDescription) bool {
+	n := cluster.Node{Node: swarm.Node{Description: d}}
+	return n.FeatureLevel() >= cluster.FeaturePublicEncryption.Level
+}
+
+func optsOut(c *cluster.Cluster) bool {
+	return c != nil && c.Spec.Labels[cluster.LabelEncrypt] == "false"
+}
+
+// storedPolicy returns the policy to store for a node that is exposed or not from now on. A node that sent plain text
+// from a public address before, or has peers that can do nothing else, must not be cut off by a closed port.
+func storedPolicy(snap *cluster.Snapshot, old *cluster.Node, exposed bool) cluster.EncryptionPolicy {
+	if old == nil || !exposed || optsOut(snap.Cluster()) {
+		return ""
+	}
+	hadSession := func(n *cluster.Node) bool { return n.Instance != "" }
+	addr, _ := netip.ParseAddr(old.DataAddr)
+	if w := old.WireGuard(); w.Policy != "" || hadSession(old) && w.Exposed(addr) {
+		return w.Policy
+	}
+	for n := range snap.Nodes() {
+		if hadSession(n) && !encryptsPublic(n.Description) {
+			return ""
+		}
+	}
+	return cluster.EncryptAlways
+}
 
 // description returns the description to store for a hello. It includes the node's keys, and the address that the
 // leader sees if a router has translated the node's data path address.
@@ -30,8 +72,11 @@ func (s *session) description(h *protocol.Hello) *swarm.NodeDescription {
 			w.Public = remote
 		}
 	}
+	snap := s.d.cfg.Store.Snapshot()
+	addr, _ := netip.ParseAddr(s.addr)
+	w.Policy = storedPolicy(snap, snap.Node(s.nodeID), w.Exposed(addr) && encryptsPublic(h.Description))
 	d := cluster.WithWireGuard(h.Description, w)
-	if n := s.d.cfg.Store.Snapshot().Node(s.nodeID); n != nil && bindsource.Of(d) == "" {
+	if n := snap.Node(s.nodeID); n != nil && bindsource.Of(d) == "" {
 		d = bindsource.With(d, bindsource.Of(n.Description)) // a restarted daemon has not been sent the paths yet
 	}
 	return &d
@@ -40,7 +85,13 @@ func (s *session) description(h *protocol.Hello) *swarm.NodeDescription {
 // wireGuard returns what the other nodes are told about tunnels to a node, or nil.
 func (m *meshTable) wireGuard(n *cluster.Node) *cluster.WireGuard {
 	w := n.WireGuard()
-	if w.Key == "" && !w.Translated() {
+	if m.optsOut {
+		w.Policy = cluster.EncryptNever
+	} else if w.Policy == "" && encryptsPublic(n.Description) {
+		w.Policy = cluster.EncryptOnceReached
+	}
+	addr, _ := netip.ParseAddr(n.DataAddr)
+	if w.Key == "" && !w.Translated() && (w.Policy == "" || !w.Exposed(addr)) {
 		return nil
 	}
 	w.Manager, w.Rotation = n.Role == swarm.NodeRoleManager, m.keyRotation

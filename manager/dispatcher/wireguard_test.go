@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
@@ -56,4 +58,47 @@ func TestEncryptedClusterRefusesTheFirstRelease(t *testing.T) {
 			}
 		})
 	})
+}
+
+func TestEncryptionPolicyOfNodes(t *testing.T) {
+	const public, private = "198.51.100.1", "10.0.0.1"
+	type hello struct {
+		node, addr string
+		level      cluster.FeatureLevel
+	}
+	for name, c := range map[string]struct {
+		label  string
+		hellos []hello // the last one is checked
+		want   cluster.EncryptionPolicy
+	}{
+		"a new node":           {"", []hello{{"n1", public, 10}}, cluster.EncryptAlways},
+		"its next session":     {"", []hello{{"n1", public, 10}, {"n1", public, 10}}, cluster.EncryptAlways},
+		"a new public address": {"", []hello{{"n1", private, 10}, {"n1", public, 10}}, cluster.EncryptAlways},
+		"a private address":    {"", []hello{{"n1", private, 10}}, ""},
+		"0.10":                 {"", []hello{{"n1", public, 9}}, ""},
+		"an upgraded node":     {"", []hello{{"n1", public, 9}, {"n1", public, 10}}, cluster.EncryptOnceReached},
+		"beside 0.10":          {"", []hello{{"n2", private, 9}, {"n1", public, 10}}, cluster.EncryptOnceReached},
+		"opted out":            {"false", []hello{{"n1", public, 10}}, cluster.EncryptNever},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.commitCluster(func(cl *cluster.Cluster) { cl.Spec.Labels = map[string]string{cluster.LabelEncrypt: c.label} })
+				for _, h := range c.hellos {
+					description := cluster.WithFeatureLevel(swarm.NodeDescription{}, h.level)
+					a := w.connectWithHello(h.node, protocol.Hello{
+						Description: description, DataAddr: h.addr, DataPlane: true, WireGuard: &cluster.WireGuard{}, Instance: "i",
+					})
+					time.Sleep(time.Second)
+					a.close()
+				}
+				var got cluster.EncryptionPolicy
+				if told := newMeshTable(w.store.Snapshot()).current.Peer("n1").WireGuard; told != nil {
+					got = told.Policy
+				}
+				if got != c.want {
+					w.t.Errorf("peers learn the policy %q, want %q", got, c.want)
+				}
+			})
+		})
+	}
 }

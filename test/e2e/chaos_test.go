@@ -112,6 +112,7 @@ type chaos struct {
 	access    *appAccess
 	monitor   *processMonitor
 	site      *siteMonitor
+	plainText *plainTextMonitor        // nil without public addresses
 	records   map[string]*recordWriter // by ledger
 	hostLocks map[string]*sync.Mutex
 	numbers   atomic.Int64
@@ -184,6 +185,9 @@ func newChaos(t *testing.T, binary string, script chaosScript) *chaos {
 	if script.events().has("lossy-network") {
 		labnet.Of(t, c.Lab).Shape(labnet.Link{RoundTrip: 30 * time.Millisecond, Loss: 0.01})
 	}
+	if script.events().has("public") {
+		c.usePublicAddresses()
+	}
 	if script.events().has("workers") {
 		c.managers, c.workers = chaosHosts[:1], chaosHosts[1:]
 	}
@@ -206,7 +210,7 @@ func (c *chaos) play() {
 	for _, step := range c.script {
 		c.played = append(c.played, step)
 		c.logf("step %d: %s", len(c.played), step)
-		if step.has("workers", "grow", "lossy-network") {
+		if step.has("workers", "grow", "lossy-network", "public") {
 			continue // deployFirst has played it
 		}
 		if c.playStep(ctx, step); step.has("upgrade") && len(c.violations) == 0 {
@@ -279,6 +283,7 @@ func (c *chaos) playStep(ctx context.Context, step chaosStep) {
 	}
 	c.checkWriters()
 	c.checkStops()
+	c.checkPlainText()
 	checkVisits()
 	if err := c.checkUndamaged(); err != nil {
 		c.t.Error(err)

@@ -40,7 +40,9 @@ func init() {
 		"grow": {alone: true},
 		// A script with this event has delay and loss between the hosts from its beginning.
 		"lossy-network": {alone: true},
-		"upgrade":       {play: (*chaos).rollingUpgrade},
+		// In a script with this event, container traffic uses the hosts' public addresses.
+		"public":  {alone: true},
+		"upgrade": {play: (*chaos).rollingUpgrade},
 
 		"new-image": {play: (*chaos).newImage, weight: 4, command: true,
 			params: params{{"with-volume", "without-volume"}}},

@@ -64,7 +64,7 @@ func (c *chaos) joinOthers() {
 	token := strings.TrimSpace(c.miniswarm(c.t, "vm1", "token", "--quiet", c.joiningRole()))
 	for _, host := range c.others("vm1") {
 		// A script with an upgrade begins with the latest release, which cannot choose between two interfaces.
-		c.miniswarm(c.t, host, "join", "--advertise-addr", "eth0", "--token", token, c.addr("vm1", 2377))
+		c.miniswarm(c.t, host, c.withDataPath("join", "--advertise-addr", "eth0", "--token", token, c.addr("vm1", 2377))...)
 	}
 	c.waitAllReady(c.t)
 }

@@ -89,8 +89,8 @@ func (c *chaos) recoverAll(ctx context.Context, e chaosEvent) error {
 	for _, l := range chaosLedgers {
 		c.expectRestore(l.Name)
 	}
-	if !c.finish(ctx, e, "recover", "--all", "--advertise-addr", "eth0",
-		"--from", c.backup.file, "--key-file", c.keyFile) {
+	if !c.finish(ctx, e, c.withDataPath("recover", "--all", "--advertise-addr", "eth0",
+		"--from", c.backup.file, "--key-file", c.keyFile)...) {
 		return nil
 	}
 	c.releases = maps.Clone(c.backup.releases)
@@ -109,7 +109,8 @@ func (c *chaos) recoverAll(ctx context.Context, e chaosEvent) error {
 		return err
 	}
 	for _, host := range c.others(e.host()) {
-		c.finish(ctx, chaosEvent{on: host}, "join", "--token", strings.TrimSpace(token), c.addr(e.host(), 2377))
+		c.finish(ctx, chaosEvent{on: host},
+			c.withDataPath("join", "--token", strings.TrimSpace(token), c.addr(e.host(), 2377))...)
 	}
 	return nil
 }

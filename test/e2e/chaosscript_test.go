@@ -186,6 +186,9 @@ func generateChaosScript(seed uint64, events int) (script chaosScript) {
 	if seed%5 == 4 {
 		script = append(script, chaosStep{{name: "lossy-network"}})
 	}
+	if seed%3 == 1 {
+		script = append(script, chaosStep{{name: "public"}})
+	}
 	// Only ordinary use precedes the upgrade, because a bug of the last release cannot be fixed.
 	if r.IntN(2) == 0 {
 		for range r.IntN(3) {

@@ -50,12 +50,18 @@ type testCluster struct {
 	read map[string]int64
 	// clean is the lastingState of a shared cluster before its first test.
 	clean lastingState
+	// dataPathFlags are for the commands that make a host a node.
+	dataPathFlags []string
 }
 
 // createCluster creates the cluster with 'miniswarm init' and the join command that it prints.
 func (c *testCluster) createCluster(t *testing.T) {
 	t.Helper()
-	out := c.miniswarm(t, "vm1", "init", "--advertise-addr", "eth0", fmt.Sprint("--encrypt=", encryptShared))
+	args := []string{"init", "--advertise-addr", "eth0"}
+	if encryptShared {
+		args = append(args, "--encrypt")
+	}
+	out := c.miniswarm(t, "vm1", args...)
 	id := between(out, "Swarm initialized: current node (", ") is now a manager.")
 	if len(id) != 25 {
 		t.Errorf("init prints no node id of 25 characters:\n%s", out)
@@ -77,6 +83,11 @@ func (c *testCluster) joinFor(host string, command ...string) []string {
 		return slices.Insert(command, 1, "--advertise-addr", "eth0")
 	}
 	return command
+}
+
+// withDataPath completes the command init, join or recover.
+func (c *testCluster) withDataPath(command ...string) []string {
+	return slices.Insert(command, 1, c.dataPathFlags...)
 }
 
 // waitAllReady waits until every node of the cluster is Ready and Active.

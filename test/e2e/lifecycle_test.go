@@ -418,7 +418,7 @@ func (c *testCluster) initFirstManager(t *testing.T) {
 		_, err := c.Output(ctx, host, "sed", "-i", "/^options /d", "/etc/resolv.conf")
 		return err
 	})
-	c.miniswarm(t, "vm1", "init", "--advertise-addr", "eth0")
+	c.miniswarm(t, "vm1", c.withDataPath("init", "--advertise-addr", "eth0")...)
 }
 
 func (c *testCluster) joinOtherManagers(t *testing.T) {

@@ -9,10 +9,14 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// TestReadme runs the README's example in a copy, because its first command writes beside the source.
 func TestReadme(t *testing.T) {
 	c := ownCluster(t, "readme", lab.Options{Nodes: 3, Managers: 1, Cluster: true})
 	c.waitAllReady(t)
+	c.followReadme(t)
+}
+
+// followReadme runs the README's example in a copy, because its first command writes beside the source.
+func (c *testCluster) followReadme(t *testing.T) {
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)

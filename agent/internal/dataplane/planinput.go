@@ -56,6 +56,9 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 		}
 	}
 	in.Peers = markKept(peers, services)
+	if self == nil && node != nil && node.WireGuard().Policy == cluster.EncryptAlways {
+		in.Self.WireGuard = &cluster.WireGuard{Policy: cluster.EncryptAlways} // a new node's first table may lack it
+	}
 	if self != nil {
 		in.Self.WireGuard = self.WireGuard
 		if !in.Self.Underlay.IsValid() {

@@ -40,7 +40,7 @@ type state struct {
 	Created    time.Time
 	// Rotation is the last request for new keys that the node has followed; nil until the leader has distributed Key.
 	Rotation *string
-	// Endpoints has the endpoints at which peers behind NAT last responded, by node id.
+	// Endpoints has the endpoints at which peers behind NAT or with public addresses last responded, by node id.
 	Endpoints map[string]netip.AddrPort
 
 	switchAt time.Time

@@ -10,6 +10,7 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
@@ -28,6 +29,7 @@ type peer struct {
 	generation uint32
 	alive      bool
 	indirect   bool
+	exposed    bool           // either node has a public address, and the cluster has not opted out
 	endpoint   netip.AddrPort // that the device uses
 }
 
@@ -92,6 +94,7 @@ func (t *Tunnel) setPeers() {
 		p.key, p.generation, p.number = key, n.WireGuard.Generation, t.numbers[n.ID]
 		p.next, _ = wgtypes.ParseKey(n.WireGuard.Next)
 		p.alive, p.indirect = n.Alive, Indirect(&t.self, &n)
+		p.exposed = plan.PolicyBetween(&t.self, &n) != cluster.EncryptNever
 		p.setEndpoints(endpoints)
 		t.peers[n.ID] = p
 	}

@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
+// VXLANOverhead is what VXLAN adds to a packet inside the tunnel.
+const VXLANOverhead = 50
+
 // Status describes a node's tunnels.
 type Status struct {
 	// Port is the UDP port, 0 while the node needs no tunnels.
@@ -42,7 +45,6 @@ func (t *Tunnel) Status() Status { return *t.status.Load() }
 func (t *Tunnel) Changed() <-chan struct{} { return t.changed }
 
 func (t *Tunnel) publish() {
-	const vxlanOverhead = 50
 	s := &Status{
 		Port: t.port, InKernel: t.inKernel, Err: t.err, KeyCreated: t.state.Created, Peers: map[string]PeerStatus{},
 		Announce: cluster.WireGuard{Key: public(t.state.Key), Next: public(t.state.Next), Generation: t.state.Generation},
@@ -56,11 +58,14 @@ func (t *Tunnel) publish() {
 	}
 	if t.port != 0 && t.relay == t.self.ID {
 		s.Announce.Sees = maps.Clone(t.state.Endpoints)
+		maps.DeleteFunc(s.Announce.Sees, func(id string, _ netip.AddrPort) bool {
+			return t.peers[id] == nil || !t.peers[id].indirect
+		})
 	}
 	for id, p := range t.peers {
 		via := t.via(p)
 		status := PeerStatus{
-			Endpoint: via.endpoint, Answers: via.responds, Silent: via.misses >= silentAfter, MTU: via.mtu - vxlanOverhead,
+			Endpoint: via.endpoint, Answers: via.responds, Silent: via.misses >= silentAfter, MTU: via.mtu - VXLANOverhead,
 		}
 		if via != p {
 			status.Relay = t.relay

@@ -84,7 +84,7 @@ func (t *Tunnel) Apply(now time.Time, self plan.Node, nodes []plan.Node, port ui
 }
 
 // Tick rotates keys, pings peers and repairs the device. Call it several times a second while the tunnel is in use.
-// reached reports whether the result of [Tunnel.Reached] may have changed.
+// reached reports whether the result of [Tunnel.Reached] or [Tunnel.Worked] may have changed.
 func (t *Tunnel) Tick(now time.Time) (reached bool, err error) {
 	if !t.announceAt.IsZero() && now.After(t.announceAt) {
 		t.announceAt = time.Time{}
@@ -160,7 +160,7 @@ func (t *Tunnel) rememberEndpoints() (changed bool) {
 		t.state.Endpoints = map[string]netip.AddrPort{}
 	}
 	for id, p := range t.peers {
-		if (p.indirect || id == t.relay) && p.responds && t.state.Endpoints[id] != p.endpoint {
+		if (p.indirect || p.exposed || id == t.relay) && p.responds && t.state.Endpoints[id] != p.endpoint {
 			t.state.Endpoints[id], t.unsaved, changed = p.endpoint, true, true
 		}
 	}
@@ -200,8 +200,11 @@ func (t *Tunnel) Addr(nodeID string) netip.Addr { return t.numbers[nodeID].desti
 // Reached reports whether a node is [Indirect], and the tunnel to it, or to the relay, has ever worked.
 func (t *Tunnel) Reached(nodeID string) bool {
 	p := t.peers[nodeID]
-	return p != nil && p.indirect && (t.state.Endpoints[nodeID].IsValid() || t.state.Endpoints[t.relay].IsValid())
+	return p != nil && p.indirect && (t.Worked(nodeID) || t.Worked(t.relay))
 }
+
+// Worked reports whether the tunnel to a node that needs one has ever worked, also in a former process.
+func (t *Tunnel) Worked(nodeID string) bool { return t.state.Endpoints[nodeID].IsValid() }
 
 // Close leaves the namespace and the key for the next process. The kernel's WireGuard continues to work.
 func (t *Tunnel) Close() {

@@ -52,16 +52,16 @@ func refuseMisspelledEncryption(spec swarm.NetworkSpec) error {
 	return nil
 }
 
-// KeepEncryption keeps the label of a cluster that encrypts everything in its next labels, and refuses to change it.
-// Networks cannot change their encryption, so the label would no longer be true.
+// KeepEncryption keeps the choice of 'init --encrypt' in a cluster's next labels, and refuses to change it. Networks
+// cannot change their encryption, so the label would no longer be true.
 func KeepEncryption(c *cluster.Cluster, next map[string]string) error {
 	if value, set := next[cluster.LabelEncrypt]; set && value != c.Spec.Labels[cluster.LabelEncrypt] {
 		return httpapi.InvalidArgumentf("label %s cannot be changed after init; "+
 			"to encrypt a single network, create it with --opt encrypted",
 			cluster.LabelEncrypt)
 	}
-	if c.EncryptsAll() {
-		next[cluster.LabelEncrypt] = "true"
+	if value, set := c.Spec.Labels[cluster.LabelEncrypt]; set {
+		next[cluster.LabelEncrypt] = value
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ func (s acmeSettings) needsHTTP(c *cluster.Certificate) bool {
 // addresses, the provider keeps failing, or the certificate is about to expire. The precheck alone would miss a server
 // behind NAT.
 func mayFallBack(c *cluster.Certificate, seen precheckResult, now time.Time) bool {
-	reachable := len(seen.unreachable) == 0 && slices.ContainsFunc(seen.addrs, isPublic)
+	reachable := len(seen.unreachable) == 0 && slices.ContainsFunc(seen.addrs, cluster.IsPublic)
 	expiresSoon := len(c.Chain) > 0 && c.NotAfter.Sub(now) < c.NotAfter.Sub(c.NotBefore)/6
 	// Each refusal doubles the attempts, because the pause after it also delays repaired credentials.
 	keepsFailing := c.Ordering.Outages>>c.Ordering.Refusals >= fallbackAttempts

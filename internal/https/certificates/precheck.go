@@ -97,7 +97,7 @@ func (s precheckResult) precheckProblem(snap *cluster.Snapshot, name string) pro
 			record = "AAAA"
 		}
 		switch node := nodeWith(snap, addr); {
-		case node == nil && isPublic(addr) && hasPrivateNode(snap):
+		case node == nil && cluster.IsPublic(addr) && hasPrivateNode(snap):
 			// A cloud gives a machine its public address by NAT, so the node does not know it.
 			closed = problemf(codeNoResponse, "If the address leads to a node, make sure that the node is up, "+
 				"and that security group and NAT allow port 80. Otherwise correct the record; "+
@@ -121,16 +121,9 @@ func (s precheckResult) precheckProblem(snap *cluster.Snapshot, name string) pro
 	return closed
 }
 
-// sharedAddresses are those of carriers' NAT, and of VPNs such as Tailscale (RFC 6598).
-var sharedAddresses = netip.MustParsePrefix("100.64.0.0/10")
-
-func isPublic(a netip.Addr) bool {
-	return a.IsGlobalUnicast() && !a.IsPrivate() && !sharedAddresses.Contains(a)
-}
-
 func hasPrivateNode(snap *cluster.Snapshot) bool {
 	for n := range snap.Nodes() {
-		if a, err := netip.ParseAddr(n.Status.Addr); err == nil && a.IsGlobalUnicast() && !isPublic(a) {
+		if a, err := netip.ParseAddr(n.Status.Addr); err == nil && a.IsGlobalUnicast() && !cluster.IsPublic(a) {
 			return true
 		}
 	}

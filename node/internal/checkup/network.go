@@ -98,7 +98,7 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 	own, _ := hostaddr.All() // the check of the data plane fails too if devices cannot be listed
 	return slices.Concat([]doctor.Finding{f}, engineRules(ctx, mesh), hostAddresses(stats.HostPorts, own),
 		peers(ctx, mesh, stats), unknownSenders(mesh.Strangers()), wireGuard(stats.Tunnel, time.Now()),
-		narrowPaths(mesh.NarrowPaths(ctx)))
+		plainText(stats), narrowPaths(mesh.NarrowPaths(ctx)))
 }
 
 // engineRules finds out whether a firewall's reload has deleted the engine's rules.

@@ -1,6 +1,7 @@
 package checkup
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -15,7 +17,37 @@ const (
 	checkWireGuard = "wireguard"
 	// maxListed limits the nodes that one finding names.
 	maxListed = 10
+	// handshakeLimit allows for two lost handshakes, which WireGuard repeats after five seconds.
+	handshakeLimit = 15 * time.Second
 )
+
+// NewTunnels waits for the tunnels of a node that has just joined, and reports those that do not work.
+func NewTunnels(ctx context.Context, mesh *ingress.Mesh) []doctor.Finding {
+	ctx, cancel := context.WithTimeout(ctx, handshakeLimit)
+	defer cancel()
+	waits := func(p ingress.TunnelPeer) bool { return !p.Answers }
+	for {
+		s := mesh.Stats()
+		peers := slices.Collect(maps.Values(s.Tunnel.Peers))
+		if s.Tunnel.Port == 0 || len(s.Gateways) == 0 || len(peers) > 0 && !slices.ContainsFunc(peers, waits) {
+			return nil
+		}
+		if !retry.Sleep(ctx, 50*time.Millisecond) {
+			return append(wireGuard(s.Tunnel, time.Now()), plainText(s)...)
+		}
+	}
+}
+
+// plainText fails while an upgraded node has not switched to WireGuard.
+func plainText(s ingress.Stats) []doctor.Finding {
+	if len(s.Unencrypted) == 0 {
+		return nil
+	}
+	return []doctor.Finding{doctor.Broken(checkWireGuard,
+		"Upgrade miniswarm on all nodes, and open the data path port plus one (by default 4790/udp) between them. "+
+			"They then switch to WireGuard by themselves; see docs/encryption.md.",
+		"container traffic with %s crosses a public network in plain text", listSome(s.Unencrypted))}
+}
 
 // wireGuard reports how the node's tunnels reach each peer. It reports nothing on a node without tunnels.
 func wireGuard(s ingress.TunnelStatus, now time.Time) []doctor.Finding {
@@ -25,7 +57,7 @@ func wireGuard(s ingress.TunnelStatus, now time.Time) []doctor.Finding {
 	if s.Err != nil {
 		return []doctor.Finding{doctor.Broken(checkWireGuard,
 			"Fix the cause named above; see docs/encryption.md. The daemon retries automatically.",
-			"encrypted networks and nodes behind NAT are cut off: %v", s.Err)}
+			"encrypted traffic and nodes behind NAT are cut off: %v", s.Err)}
 	}
 	age := now.Sub(s.KeyCreated).Round(time.Second)
 	out := []doctor.Finding{doctor.Good(checkWireGuard, "runs in the kernel on %d/udp; the key is %s old", s.Port, age)}

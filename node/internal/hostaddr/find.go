@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
@@ -95,10 +96,7 @@ type candidate struct {
 	iface string
 }
 
-// sharedSpace is the range of RFC 6598, from which Tailscale takes its addresses.
-var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
-
-func (c candidate) private() bool { return c.ip.IsPrivate() || sharedSpace.Contains(c.ip) }
+func (c candidate) private() bool { return !cluster.IsPublic(c.ip) }
 
 func sole(found []candidate, command string) (netip.Addr, error) {
 	switch len(found) {
