@@ -19,6 +19,9 @@ var FeatureImages = Feature{Level: 2, Name: "an image that the cluster keeps"}
 // FeatureDeploymentImages is needed of managers that keep an image for a deployment after it has lost its name.
 var FeatureDeploymentImages = Feature{Level: 3, Name: "keeping an image for a deployment"}
 
+// FeatureRegistryDigests is needed of managers that store [Image.RegistryDigests].
+var FeatureRegistryDigests = Feature{Level: 10, Name: "recording the registry's digest of a pushed image"}
+
 // Image is a stored image: one that the managers store, so that no registry is needed. Its bytes are on their disks,
 // beside the log.
 type Image struct {
@@ -40,6 +43,8 @@ type Image struct {
 	ForDeployment bool `json:",omitempty"`
 	// PushedBy has the [Grant.Origin] of the deploy keys that have pushed it.
 	PushedBy []string `json:",omitempty"`
+	// RegistryDigests are the digests that registries have for the same image. A push may write other manifests.
+	RegistryDigests []string `json:",omitempty"`
 }
 
 // ImageName is a name under which an image was pushed.

@@ -31,6 +31,8 @@ type CommitRequest struct {
 	Names []string `json:",omitempty"`
 	// ForDeployment keeps the image for a while even if another push takes its names.
 	ForDeployment bool `json:",omitempty"`
+	// RegistryDigests are as in [cluster.Image].
+	RegistryDigests []string `json:",omitempty"`
 }
 
 // CommitResponse says that a majority of the managers has the image.

@@ -88,6 +88,9 @@ func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req d
 		if svc.ID != "" {
 			old = withUsableLogin(r.Context(), serviceBeforeUpdate(c, svc.ID), imagecheck.ImageOf(svc.Spec))
 		}
+		if err := s.images.RefuseHidden(images, c, old, imagecheck.ImageOf(svc.Spec), svc.RegistryAuth); err != nil {
+			return err
+		}
 		if err := s.images.CheckChange(images, c, old, svc.Spec, imagecheck.Login{Auth: svc.RegistryAuth}); err != nil {
 			return err
 		}

@@ -61,7 +61,8 @@ func aCertificate(t *testing.T) []byte {
 func withNeighbours(t *testing.T) (admin, key *world) {
 	w := newWorld(t)
 	w.engine.distribution = func(w http.ResponseWriter, r *http.Request) {
-		if strings.Contains(r.URL.Path, "private") && r.Header.Get(headerRegistryAuth) == "" {
+		isOnlyPushed := strings.Contains(r.URL.Path, "prod_web")
+		if isOnlyPushed || strings.Contains(r.URL.Path, "private") && r.Header.Get(headerRegistryAuth) == "" {
 			apierror.Write(w, apierror.New(http.StatusUnauthorized, "no login"))
 			return
 		}

@@ -96,7 +96,7 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 	if err := specs.Normalize(&spec, apiversion.Of(r)); err != nil {
 		return err
 	}
-	warnings, err := pinStoredImage(c, &spec, nil)
+	warnings, err := s.pinStoredImage(c, r, &spec, nil)
 	if err != nil {
 		return err
 	}
@@ -106,6 +106,7 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 	if err := s.images.CheckChange(r.Context(), c, nil, spec, login); err != nil {
 		return err
 	}
+	warnings = append(warnings, s.images.WarnOfLocal(r.Context(), c, nil, spec, login.Auth)...)
 	if err := checkProxyPorts(r.Context(), c, spec); err != nil {
 		return err
 	}
@@ -197,7 +198,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 	var warnings, ofChange []string
 	if rollback != "previous" { // a rollback ignores the specification in the request
 		old := withUsableLogin(r.Context(), serviceBeforeUpdate(c, r.PathValue("id")), imagecheck.ImageOf(spec))
-		if warnings, err = pinStoredImage(c, &spec, old); err != nil {
+		if warnings, err = s.pinStoredImage(c, r, &spec, old); err != nil {
 			return err
 		}
 		warnings = append(warnings, s.images.PinDigest(r, &spec, old)...)
@@ -206,6 +207,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		if err := s.images.CheckChange(r.Context(), c, old, spec, login); err != nil {
 			return err
 		}
+		warnings = append(warnings, s.images.WarnOfLocal(r.Context(), c, old, spec, login.Auth)...)
 		if err := checkProxyPorts(r.Context(), c, spec); err != nil {
 			return err
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 )
 
 // These endpoints serve the images that the managers store in place of a registry. A client uploads an image's blobs,
@@ -133,7 +134,13 @@ func removeImage(s *imagestore.Store, r *http.Request) (any, error) {
 }
 
 // pinStoredImage is [storedimages.Pin] on the leader, which has every push that a client can know of.
-func pinStoredImage(c Manager, spec *swarm.ServiceSpec, old *cluster.Service) (warnings []string, err error) {
+func (s *Server) pinStoredImage(
+	c Manager, r *http.Request, spec *swarm.ServiceSpec, old *cluster.Service,
+) (warnings []string, err error) {
+	auth := r.Header.Get(headerRegistryAuth)
+	if err := s.images.RefuseHidden(r.Context(), c, old, imagecheck.ImageOf(*spec), auth); err != nil {
+		return nil, err
+	}
 	snap, _, _ := c.Stale()
 	warnings = storedimages.Notes(snap, spec, old)
 	return warnings, storedimages.Pin(snap, spec, old)

@@ -31,9 +31,6 @@ func TestStoredImagesNeedNoRegistry(t *testing.T) {
 		upgraded.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
 		w.control.put(t, &upgraded)
 	}
-	w.engine.mu.Lock()
-	w.engine.distribution = func(_ http.ResponseWriter, r *http.Request) { t.Errorf("the engine was asked %s", r.URL) }
-	w.engine.mu.Unlock()
 
 	got := must[registry.DistributionInspect](w, 200, "GET", "/v1.41/distribution/app:1/json", nil)
 	if got.Descriptor.Digest.String() != app.ID || len(got.Platforms) != 1 {
@@ -84,5 +81,40 @@ func TestStoredImagesNeedNoRegistry(t *testing.T) {
 	plan := PlanRequest{Services: []PlannedService{{ID: "web", Spec: spec}}}
 	if a := w.do("POST", "/miniswarm/plan", plan); a.status != 422 {
 		t.Errorf("the dry run accepts another platform: %d %s", a.status, a.body)
+	}
+}
+
+func TestPushedImageHidesNoOther(t *testing.T) {
+	t.Parallel()
+	pushed := "sha256:" + strings.Repeat("1", 64)
+	for name, c := range map[string]struct {
+		image, id string
+		digests   []string
+		want      int
+	}{
+		"another image":            {"app:1", pushed, nil, 422},
+		"resolved by the client":   {"app:1@" + pushed, pushed, nil, 422},
+		"the cluster's by name":    {cluster.ImageHost + "/app:1", pushed, nil, 201},
+		"the same manifest":        {"app:1", someDigest, nil, 201},
+		"pulled from the registry": {"app:1", pushed, []string{someDigest}, 201},
+	} {
+		w := newWorld(t)
+		w.control.put(t, append(aCluster(), &cluster.Image{
+			ID: c.id, Names: []cluster.ImageName{{Name: "app:1"}}, Blobs: []cluster.Blob{{Digest: c.id}},
+			Platforms: []swarm.Platform{{OS: "linux"}}, RegistryDigests: c.digests,
+		})...)
+		for n := range w.control.snapshot().Nodes() {
+			upgraded := *n
+			upgraded.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
+			upgraded.Description.Platform = swarm.Platform{OS: "linux", Architecture: "x86_64"}
+			w.control.put(t, &upgraded)
+		}
+		w.engine.registryServes("app:1")
+		spec := serviceSpec("web")
+		spec.TaskTemplate.ContainerSpec.Image = c.image
+		a := w.do("POST", "/services/create", spec, headerRegistryAuth, "auth")
+		if a.status != c.want || c.want == 422 && !strings.Contains(a.body, "as miniswarm.internal/app:1") {
+			t.Errorf("%s: got %d %s, want %d", name, a.status, a.body, c.want)
+		}
 	}
 }

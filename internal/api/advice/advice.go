@@ -27,6 +27,10 @@ const ProvideImage = "renew an expired login with 'docker login' and 'miniswarm 
 	"'miniswarm image push NAME' where it still is (on a worker, with --host ssh://MANAGER), and then " +
 	"'miniswarm service update --image NAME SERVICE'"
 
+// PushImage says what to do if an image was built or loaded on one machine.
+const PushImage = "To give all nodes a local image, run 'miniswarm image push IMAGE' where it is, and then " +
+	"'miniswarm service update --image IMAGE SERVICE', or deploy the stack again."
+
 // FailedRead returns the error of a request that changes nothing, and so leaves no change to check.
 func FailedRead(err error) error {
 	if !ManagersTimedOut(err) {

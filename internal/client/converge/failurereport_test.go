@@ -165,7 +165,7 @@ func TestRefusedPullsNameTheFlag(t *testing.T) {
 		`exec: "/a": permission denied`:                                                      false,
 	} {
 		got := new(serviceMonitor).taskHint(swarm.Task{Status: swarm.TaskStatus{Err: text}})
-		if strings.Contains(got, "--with-registry-auth") != want {
+		if strings.Contains(got, "--with-registry-auth") != want || strings.Contains(got, "image push") != want {
 			t.Errorf("advice: %s", got)
 		}
 	}

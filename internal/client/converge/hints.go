@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
@@ -30,7 +31,7 @@ var taskHints = []struct {
 	{statuscode.HealthOverdue, "If it is just slow to start, raise miniswarm.update.ready-timeout in deploy.labels."},
 	{statuscode.Unhealthy, "If it is just slow to start, raise healthcheck.start_period or --health-start-period."},
 	{statuscode.PullRefused, "Check the image's name. For a private image, run 'docker login', then add " +
-		"--with-registry-auth."},
+		"--with-registry-auth.\n" + advice.PushImage},
 	{statuscode.NoBindSource, "The path must exist on every node; a named volume needs no path."},
 	{statuscode.OverMemoryLimit, "Raise --limit-memory, or deploy.resources.limits.memory in a Compose file."},
 	{statuscode.NodeOutOfMemory, "Free memory on that node by scaling a service down, or add memory or a node."},

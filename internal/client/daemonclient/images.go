@@ -22,8 +22,9 @@ import (
 type Push struct {
 	// Compress makes uploads smaller and costs CPU time. That pays on a slow line.
 	Compress bool
-	// ForDeployment is as in [api.CommitRequest].
-	ForDeployment bool
+	// ForDeployment and RegistryDigests are as in [api.CommitRequest].
+	ForDeployment   bool
+	RegistryDigests []string
 
 	cl client.APIClient
 	id string
@@ -72,6 +73,7 @@ func compress(content io.Reader) io.ReadCloser {
 // Commit ends the push. It returns when a majority of the managers has the image.
 func (p *Push) Commit(ctx context.Context, root cluster.Blob, names ...string) (api.CommitResponse, error) {
 	r, req := api.CommitImage, api.CommitRequest{Root: root, Names: names, ForDeployment: p.ForDeployment}
+	req.RegistryDigests = p.RegistryDigests
 	return call[api.CommitResponse](ctx, p.cl, r.Method(), r.Path(p.id), req, "push")
 }
 

@@ -38,11 +38,8 @@ func (f *facts) keepsTag(spec swarm.ServiceSpec) bool {
 		runsTag(f.deployed[spec.Name], spec.TaskTemplate.ContainerSpec.Image)
 }
 
-// findPushed lists the cluster's images if a pull policy could hide a push.
+// findPushed lists the cluster's images: a pull policy must not hide a push, nor a push an image of a registry.
 func (d *deployment) findPushed(ctx context.Context) (err error) {
-	if !slices.ContainsFunc(d.specs.Services, d.keepsTag) {
-		return nil
-	}
 	d.clusterImages, err = imagebuild.Stored(ctx, d.env.Client())
 	if err != nil && !errors.Is(err, imagebuild.ErrOldManager) {
 		return fmt.Errorf("cannot list the cluster's images: %w", err)

@@ -51,7 +51,9 @@ type Pusher struct {
 func (p Pusher) Push(ctx context.Context, images, names []string) (api.CommitResponse, error) {
 	what, line := strings.Join(names, ", "), p.statusLine()
 	to := daemonclient.NewPush(p.Env.Client())
-	to.ForDeployment = p.ForDeployment
+	if to.ForDeployment = p.ForDeployment; !p.ForDeployment { // no registry has what was just built
+		to.RegistryDigests = imagepush.Docker{}.RegistryDigests(ctx, images[0])
+	}
 	to.Compress = strings.HasPrefix(p.Env.Host(), "ssh://")
 	pushed, err := imagepush.Push(ctx, imagepush.Docker{}, to, imagepush.Request{
 		Images: images, Names: names, Kept: p.Stored,

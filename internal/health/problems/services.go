@@ -9,9 +9,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
+	"github.com/miniswarm/miniswarm/internal/image/imagepin"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -111,7 +113,9 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Findi
 	var want, running, well int
 	var problem, gaveUp string
 	rule := outcome.CrashRuleOf(snap, s, now)
+	isRejected, wasRejected := func(t *cluster.Task) bool { return t.Status.State == swarm.TaskStateRejected }, false
 	for _, r := range replicasOf(snap, s) {
+		wasRejected = wasRejected || slices.ContainsFunc(r.ended, isRejected)
 		if r.current == nil {
 			gaveUp = cmp.Or(gaveUp, r.lastExit())
 			continue
@@ -141,23 +145,26 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Findi
 		return Finding{}, true
 	}
 	name := s.Spec.Name
-	advice, finding := findReason(name), Bad
+	todo, finding := findReason(name), Bad
+	if wasRejected && !imagepin.HasDigest(s.Spec.TaskTemplate) { // no registry has confirmed the image
+		todo += " " + advice.PushImage
+	}
 	if running == 0 && (len(ended.GivenUp) == 0 || len(s.Endpoint.Ports) > 0 || cluster.HasDomain(s.Spec.Labels)) {
 		finding = Broken // but a step that has failed, such as a migration, leaves the application running
 	}
 	if len(ended.GivenUp) > 0 {
-		return finding("services", advice+" Then try again: 'miniswarm service update "+name+"'.",
+		return finding("services", todo+" Then try again: 'miniswarm service update "+name+"'.",
 			"%s: %d/%d replicas running; %s no longer restarted: %s",
 			name, running, want, plural.Count(len(ended.GivenUp), "replica"),
 			orchestrator.WhyGivenUp(ended.GivenUp[0])), false
 	}
 	if repeatsInitStep(snap, s) {
-		advice = `If it should run once, set restart: "no" in the Compose file and deploy again. ` + advice
+		todo = `If it should run once, set restart: "no" in the Compose file and deploy again. ` + todo
 	}
 	if problem = cmp.Or(problem, gaveUp); problem != "" {
 		problem = "; " + problem
 	}
-	return finding("services", advice, "%s: %d/%d replicas running%s", name, running, want, problem), false
+	return finding("services", todo, "%s: %d/%d replicas running%s", name, running, want, problem), false
 }
 
 // repeatsInitStep reports whether a stack's service without ports and domains is restarted after exits with 0.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"time"
 
@@ -39,6 +40,16 @@ func (d Docker) ID(ctx context.Context, image string) (string, error) {
 		return err
 	}, "image", "inspect", "--format", "{{.Id}}", "--", image)
 	return "sha256:" + strings.TrimPrefix(strings.TrimSpace(id.String()), "sha256:"), err // Podman has no prefix
+}
+
+// RegistryDigests returns the digests under which an image was pulled from registries, or pushed to them.
+func (d Docker) RegistryDigests(ctx context.Context, image string) []string {
+	var names bytes.Buffer
+	_ = d.read(ctx, func(r io.Reader) error { // the push reports that the image cannot be read
+		_, err := names.ReadFrom(r)
+		return err
+	}, "image", "inspect", "--format", "{{.RepoDigests}}", "--", image)
+	return regexp.MustCompile(`sha256:[0-9a-f]{64}`).FindAllString(names.String(), -1)
 }
 
 // Save implements Source.

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencontainers/go-digest"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -149,6 +150,9 @@ func (s *Store) CommitIf(
 	}
 	var failures, displaced []string
 	img.Push, img.ForDeployment = push, req.ForDeployment
+	img.RegistryDigests = slices.DeleteFunc(req.RegistryDigests, func(d string) bool {
+		return d == img.ID || digest.Digest(d).Validate() != nil
+	})
 	if img.Holders, failures, err = s.replicate(ctx, holdRequest{push, img.Blobs, s.cfg.NodeID}); err != nil {
 		return response, err
 	}

@@ -56,15 +56,25 @@ func Pin(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) 
 // registry would otherwise believe that the service gets that image.
 func Notes(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) []string {
 	c := spec.TaskTemplate.ContainerSpec
-	if c == nil || c.Image == runningImage(old) || Internal(c.Image) { // a build asks for the cluster's image
+	if c == nil || c.Image == runningImage(old) {
 		return nil
 	}
-	img, name := Find(snap, c.Image)
-	if img == nil || !slices.Contains(currentNames(img), name) || !hasRegistry(name) {
+	img, name := Hiding(snap, c.Image)
+	if img == nil || !hasRegistry(name) {
 		return nil
 	}
 	return []string{fmt.Sprintf("service %s gets image %s as it was pushed to the cluster, not from its registry; "+
 		"to use the registry's, run 'miniswarm image rm %[2]s' and update or deploy again", spec.Name, name)}
+}
+
+// Hiding returns the stored image that takes the place of a registry's for ref, and its name. It returns nil if there
+// is none, or if ref asks for the cluster's image.
+func Hiding(snap *cluster.Snapshot, ref string) (*cluster.Image, string) {
+	img, name := Find(snap, ref)
+	if img == nil || Internal(ref) || !slices.Contains(currentNames(img), name) {
+		return nil, ""
+	}
+	return img, name
 }
 
 func hasRegistry(name string) bool {

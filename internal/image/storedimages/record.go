@@ -23,6 +23,13 @@ func Record(snap *cluster.Snapshot, pushed cluster.Image, names []string, now ti
 	named := func(n cluster.ImageName) bool { return slices.Contains(names, n.Name) }
 	pushed.Pushed, pushed.Names = now, nil
 	pushed.ForDeployment = pushed.ForDeployment && snap.CheckFeature(cluster.FeatureDeploymentImages) == nil
+	if old := snap.Image(pushed.ID); old != nil {
+		pushed.RegistryDigests = slices.Concat(pushed.RegistryDigests, old.RegistryDigests)
+	}
+	digests := slices.Compact(slices.Sorted(slices.Values(pushed.RegistryDigests)))
+	if pushed.RegistryDigests = nil; snap.CheckFeature(cluster.FeatureRegistryDigests) == nil {
+		pushed.RegistryDigests = digests[:min(len(digests), maxNames)]
+	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		pushed.Names = append(pushed.Names, cluster.ImageName{Name: name, Pushed: now})
 	}

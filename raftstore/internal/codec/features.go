@@ -22,6 +22,8 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Scaling.Reason":       cluster.FeatureAutoscale,
 	"cluster.Scaling.Since":        cluster.FeatureAutoscale,
 
+	"cluster.Image.RegistryDigests": cluster.FeatureRegistryDigests,
+
 	"cluster.Cluster.PastLevel2":   {Level: 3, Name: "raising the cluster's feature level"},
 	"cluster.Image.ForDeployment":  cluster.FeatureDeploymentImages,
 	"cluster.Release.DependsOn":    cluster.FeatureReleaseOrder,

@@ -11,16 +11,20 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
 	"github.com/miniswarm/miniswarm/internal/image/registryerror"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
@@ -29,6 +33,8 @@ const (
 	// imageCheckTimeout limits the search for an image. An image that is not known to be missing is accepted: the
 	// orchestrator stops no replica before its replacement has the image.
 	imageCheckTimeout = 4 * time.Second
+	// imageWarningTimeout is shorter, because scaling must not wait for a node that has just failed.
+	imageWarningTimeout = time.Second
 	// imageQueries is how many nodes are asked for an image at a time.
 	imageQueries = 32
 )
@@ -76,6 +82,49 @@ func (ch *Checker) CheckChange(
 	return ch.RefuseMissing(ctx, c, ImageOf(spec), login)
 }
 
+// RefuseHidden returns an error if a name stands for a pushed image, and for another one in its registry. Either may be
+// the newer one. old is the service that is updated, or nil.
+func (ch *Checker) RefuseHidden(ctx context.Context, c Manager, old *cluster.Service, image, auth string) error {
+	snap, _, _ := c.Stale()
+	old = cmp.Or(old, &cluster.Service{})
+	stored, name := storedimages.Hiding(snap, image)
+	if stored == nil || image == ImageOf(old.Spec) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, imageCheckTimeout)
+	defer cancel()
+	digest, err := ch.engine.ImageDigest(ctx, name, cmp.Or(auth, old.RegistryAuth))
+	if err != nil || digest == stored.ID || slices.Contains(stored.RegistryDigests, digest) {
+		return nil // a push must also work while the registry is unreachable
+	}
+	own, _, _ := strings.Cut(cluster.KeptRef(name, stored.ID), "@")
+	return apierror.New(http.StatusUnprocessableEntity, "image %s was pushed to the cluster, but its registry has "+
+		"another one of that name; to use the registry's, run 'miniswarm image rm %[1]s' and try again; "+
+		"to use the pushed one, write the image as %s", name, own)
+}
+
+// WarnOfLocal names the cure if a service gets new replicas, and only some nodes can have its image. old may be nil.
+func (ch *Checker) WarnOfLocal(
+	ctx context.Context, c Manager, old *cluster.Service, spec swarm.ServiceSpec, auth string,
+) []string {
+	old = cmp.Or(old, &cluster.Service{})
+	image, ok := unpinned(ImageOf(spec))
+	if !ok || ImageOf(old.Spec) == ImageOf(spec) && settings.Replicas(&spec) <= settings.Replicas(&old.Spec) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, imageWarningTimeout)
+	defer cancel()
+	if !errors.Is(askNodes(ctx, c, image, imageIsThere), errOtherAnswer) ||
+		!errors.Is(askNodes(ctx, c, image, imageIsMissing), errOtherAnswer) {
+		return nil
+	}
+	if _, err := ch.engine.ImageDigest(ctx, image, cmp.Or(auth, old.RegistryAuth)); err == nil {
+		return nil
+	}
+	return []string{"only some nodes have image " + image + ", and its registry did not return it. " +
+		advice.PushImage}
+}
+
 // ImageOf returns the image of a service, or "" if it runs no container.
 func ImageOf(spec swarm.ServiceSpec) string {
 	if c := spec.TaskTemplate.ContainerSpec; c != nil {
@@ -92,7 +141,7 @@ func (ch *Checker) RefuseMissing(ctx context.Context, c Manager, image string, l
 	}
 	snap, _, _ := c.Stale()
 	if stored, _ := storedimages.Find(snap, image); stored != nil {
-		return nil
+		return ch.RefuseHidden(ctx, c, nil, image, login.Auth)
 	}
 	if storedimages.Internal(image) {
 		return storedimages.NotStored(http.StatusUnprocessableEntity, image)
@@ -101,10 +150,10 @@ func (ch *Checker) RefuseMissing(ctx context.Context, c Manager, image string, l
 	defer cancel()
 	_, err := ch.engine.ImageDigest(ctx, tagged, login.Auth)
 	switch {
-	case registryerror.IsNotFound(err) && allNodesReport(ctx, c, image, imageIsMissing):
+	case registryerror.IsNotFound(err) && askNodes(ctx, c, image, imageIsMissing) == nil:
 		return apierror.New(http.StatusUnprocessableEntity,
 			"image %s is neither in its registry nor on any node; check its name and tag, or push it first", image)
-	case registryerror.IsDenied(err) && !login.Uncertain && allNodesReport(ctx, c, image, imageIsMissing):
+	case registryerror.IsDenied(err) && !login.Uncertain && askNodes(ctx, c, image, imageIsMissing) == nil:
 		return apierror.New(http.StatusUnprocessableEntity,
 			"image %s does not exist or needs a login: its registry denies access, and no node has it; "+
 				"check its name, or run 'docker login' and add --with-registry-auth", image)
@@ -116,7 +165,7 @@ func (ch *Checker) RefuseMissing(ctx context.Context, c Manager, image string, l
 func OnAllNodes(ctx context.Context, c Manager, image string) bool {
 	ctx, cancel := context.WithTimeout(ctx, imageCheckTimeout)
 	defer cancel()
-	return allNodesReport(ctx, c, image, imageIsThere)
+	return askNodes(ctx, c, image, imageIsThere) == nil
 }
 
 // imageResponse is what a node says about an image.
@@ -124,9 +173,11 @@ type imageResponse struct{ Missing bool }
 
 var imageIsThere, imageIsMissing = imageResponse{}, imageResponse{Missing: true}
 
-// allNodesReport reports whether every node that is up gives that response. People also build images on a node or load
-// them there.
-func allNodesReport(ctx context.Context, c Manager, image string, want imageResponse) bool {
+var errOtherAnswer = errors.New("a node gives the other answer")
+
+// askNodes returns nil if every node that is up gives that response. People also build images on a node or load them
+// there.
+func askNodes(ctx context.Context, c Manager, image string, want imageResponse) error {
 	snap, _, _ := c.Stale()
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(imageQueries)
@@ -140,8 +191,8 @@ func allNodesReport(ctx context.Context, c Manager, image string, want imageResp
 			if err != nil || response == want {
 				return err
 			}
-			return errors.New("the node gives the other answer")
+			return errOtherAnswer
 		})
 	}
-	return g.Wait() == nil
+	return g.Wait()
 }
