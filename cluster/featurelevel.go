@@ -65,6 +65,13 @@ type specParts struct {
 	endpoint *swarm.EndpointSpec
 }
 
+func (p specParts) containerLabel(name string) string {
+	if p.task.ContainerSpec == nil {
+		return ""
+	}
+	return p.task.ContainerSpec.Labels[name]
+}
+
 // specFeatures lists what a spec can ask for that an older node would store without complaint, and then get wrong. The
 // scheduler calls each entry's used function for every group of tasks, so it must be cheap.
 var specFeatures = []struct {
@@ -79,6 +86,8 @@ var specFeatures = []struct {
 	{FeatureDomains, func(p specParts) bool { return HasDomain(p.labels) }},
 	{FeatureDiscover, func(p specParts) bool { return OnlyDiscovers(p.task.ContainerSpec) }},
 	{FeatureHostPID, func(p specParts) bool { return HasHostPID(p.task.ContainerSpec) }},
+	{FeatureGPURequests, func(p specParts) bool { return strings.HasPrefix(p.containerLabel(LabelGPUs), longGPUs) }},
+	{FeatureDomainname, func(p specParts) bool { return p.containerLabel(LabelDomainname) != "" }},
 	{FeatureNodeNetworks, func(p specParts) bool { return HasNodeNetworks(p.task.ContainerSpec) }},
 	{FeatureImages, func(p specParts) bool { return len(KeptImages(p.task)) > 0 }},
 	{FeatureProjectMounts, func(p specParts) bool {

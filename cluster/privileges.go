@@ -21,7 +21,7 @@ const (
 	// LabelDevices asks for devices of the node, separated by commas: PATH[:PATH-IN-CONTAINER[:rwm]].
 	LabelDevices = "miniswarm.devices"
 	// LabelGPUs asks for GPUs: "all", a number, or ids separated by commas. A single id that is a number needs
-	// "device=" before it.
+	// "device=" before it. Requests that these forms cannot express are written by [GPURequests.Label].
 	LabelGPUs = "miniswarm.gpus"
 	// LabelPID with the value "host" asks for the node's PID namespace. The container can then signal the node's
 	// processes, so the node must allow privileged containers.
@@ -106,6 +106,8 @@ type Extras struct {
 	Privileged bool
 	Devices    []container.DeviceMapping
 	GPUs       []container.DeviceRequest
+	// Runtime is "nvidia", or empty for the engine's default.
+	Runtime string
 }
 
 // ParseExtras reads the labels of a container. An error says which label is malformed.
@@ -127,7 +129,7 @@ func ParseExtras(labels map[string]string) (x Extras, err error) {
 		if err != nil {
 			return x, invalidLabel(LabelGPUs, text, err)
 		}
-		x.GPUs = []container.DeviceRequest{r}
+		x.GPUs, x.Runtime = r.Devices, r.Runtime
 	}
 	return x, nil
 }
@@ -167,25 +169,4 @@ func parseDevice(text string) (container.DeviceMapping, error) {
 		return d, errors.New("device permissions are a combination of r, w and m (read, write, mknod)")
 	}
 	return d, nil
-}
-
-func parseGPUs(text string) (container.DeviceRequest, error) {
-	r := container.DeviceRequest{Capabilities: [][]string{{"gpu"}}}
-	if text == "all" {
-		r.Count = -1
-		return r, nil
-	}
-	if n, err := strconv.Atoi(text); err == nil {
-		if r.Count = n; n < 1 {
-			return r, errors.New("the number of GPUs must be at least 1")
-		}
-		return r, nil
-	}
-	r.DeviceIDs = list(strings.TrimPrefix(text, "device="))
-	for _, id := range r.DeviceIDs {
-		if id == "" || strings.ContainsAny(id, " =") {
-			return r, errors.New(`use "all", a number, or ids separated by commas`)
-		}
-	}
-	return r, nil
 }

@@ -56,6 +56,7 @@ func TestExtras(t *testing.T) {
 		{LabelGPUs, "device=0", Extras{GPUs: []container.DeviceRequest{{DeviceIDs: []string{"0"}, Capabilities: gpu}}}, ""},
 		{LabelGPUs, "GPU-1f,GPU-2a", Extras{GPUs: []container.DeviceRequest{{DeviceIDs: []string{"GPU-1f", "GPU-2a"},
 			Capabilities: gpu}}}, ""},
+		{LabelGPUs, `requests={"Runtime":"runsc"}`, Extras{}, "only runtime"},
 		{LabelGPUs, "capabilities=x", Extras{}, "separated by commas"},
 	} {
 		labels := map[string]string{"other": "x", tt.label: tt.value}

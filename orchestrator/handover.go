@@ -199,6 +199,9 @@ func competeOnNode(a, b *cluster.Task) bool {
 
 // reserves reports whether the task reserves any resources of its node.
 func reserves(t *cluster.Task) bool {
+	if cluster.GPUCount(t.Spec.ContainerSpec) > 0 {
+		return true
+	}
 	if t.Spec.Resources == nil {
 		return false
 	}

@@ -200,7 +200,7 @@ func (d *requirements) addResources(c *whatIf, nd *node) {
 		has.MemoryBytes += short
 		c.assume(float64(short)/float64(max(d.mem, short)), "%s had another %s free", nd.name(), bytesize.Text(short))
 	}
-	for _, q := range d.generic {
+	for _, q := range d.genericOn(nd) {
 		g := nd.generic[q.kind]
 		if short := q.n - g.left(); short > 0 {
 			more := swarm.GenericResource{DiscreteResourceSpec: &swarm.DiscreteGenericResource{Kind: q.kind, Value: short}}

@@ -146,7 +146,7 @@ func resourceCapacity(d *requirements, nd *node, _ int32) int64 {
 	byCPU := timesFitting(nd.cpu-nd.usedCPU, d.cpu)
 	byMemory := timesFitting(nd.mem-nd.usedMem, d.mem)
 	room := min(byCPU, byMemory)
-	for _, q := range d.generic {
+	for _, q := range d.genericOn(nd) {
 		left := nd.generic[q.kind].left()
 		if left == 0 {
 			return 0 // as in Swarm, even for a request of 0

@@ -70,7 +70,7 @@ func resourceDetail(d *requirements, nd *node, passed bool) string {
 	}
 	compare(nd.cpu-nd.usedCPU, d.cpu, cpus, " CPU", " NanoCPUs")
 	compare(nd.mem-nd.usedMem, d.mem, bytesize.Text, " of memory", " bytes of memory")
-	for _, q := range d.generic {
+	for _, q := range d.genericOn(nd) {
 		g := nd.generic[q.kind]
 		left := g.left()
 		ok := left > 0 && q.n <= left

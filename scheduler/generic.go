@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // Generic resources are Swarm's user-defined node resources, such as GPUs: either a count (gpu=2) or a set of names
@@ -144,6 +146,28 @@ func genericRequests(resources []swarm.GenericResource) (reqs []genericRequest, 
 		reqs = append(reqs, genericRequest{d.Kind, d.Value})
 	}
 	return reqs, false
+}
+
+// genericOn returns the generic resources that the task needs of a node. If the node declares its GPUs, they include
+// the task's count of GPUs.
+func (d *requirements) genericOn(nd *node) []genericRequest {
+	if d.gpus == 0 || nd.obj == nil {
+		return d.generic
+	}
+	kind, _ := cluster.DeclaredGPUs(nd.obj.Description.Resources.GenericResources)
+	if kind == "" {
+		return d.generic
+	}
+	n := d.gpus
+	if nd.obj.FeatureLevel() < cluster.FeatureGPURequests.Level {
+		n = max(n, nd.generic[kind].total()) // it gives each task its first GPUs, whichever are reserved
+	}
+	reqs := slices.Clone(d.generic)
+	if i := slices.IndexFunc(reqs, func(q genericRequest) bool { return q.kind == kind }); i >= 0 {
+		reqs[i].n = max(reqs[i].n, n) // both ask for the same GPUs
+		return reqs
+	}
+	return append(reqs, genericRequest{kind, n})
 }
 
 // choose returns resources of the node that satisfy the requests: the first free names, or a number. The node must have

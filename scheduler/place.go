@@ -118,8 +118,8 @@ type groupPlacement struct {
 // assign assigns the next task to the node.
 func (p *groupPlacement) assign(nd *node) {
 	pl := Placement{NodeID: nd.id}
-	if len(p.generic) > 0 {
-		pl.GenericResources = nd.choose(p.generic)
+	if generic := p.genericOn(nd); len(generic) > 0 {
+		pl.GenericResources = nd.choose(generic)
 		nd.claim(pl.GenericResources, 1)
 		p.a.bookings.claims = append(p.a.bookings.claims, bookedClaims{nd.num, pl.GenericResources})
 	}

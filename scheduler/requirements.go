@@ -24,7 +24,8 @@ type requirements struct {
 	resources     bool // the task reserves something
 	cpu, mem      int64
 	generic       []genericRequest
-	unsatisfiable bool // no node can satisfy the request for generic resources
+	gpus          int64 // see genericOn
+	unsatisfiable bool  // no node can satisfy the request for generic resources
 	ports         []hostPort
 	max           int64 // limit per node, 0 for none
 	// need is the estimate of the memory filter, 0 for none. exempt takes one task even without room, and may be nil.
@@ -51,6 +52,9 @@ func (a *Accounts) requirementsOf(t *cluster.Task) *requirements {
 	if r := reservations(t); r != nil && reservesAnything(r) {
 		d.resources, d.cpu, d.mem = true, r.NanoCPUs, r.MemoryBytes
 		d.generic, d.unsatisfiable = genericRequests(r.GenericResources)
+	}
+	if d.gpus = cluster.GPUCount(t.Spec.ContainerSpec); d.gpus > 0 {
+		d.resources = true
 	}
 	if t.Endpoint != nil {
 		for _, p := range t.Endpoint.Ports {
@@ -79,7 +83,7 @@ func reservesAnything(r *swarm.Resources) bool {
 
 // equal reports whether both need the same of a node.
 func (d *requirements) equal(o *requirements) bool {
-	if d.cpu != o.cpu || d.mem != o.mem || d.resources != o.resources {
+	if d.cpu != o.cpu || d.mem != o.mem || d.gpus != o.gpus || d.resources != o.resources {
 		return false
 	}
 	if d.unsatisfiable != o.unsatisfiable || d.max != o.max || d.need != o.need || d.exempt != o.exempt {

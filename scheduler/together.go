@@ -19,7 +19,7 @@ func (a *Accounts) BookTogether(groups []Group, nodeID string) bool {
 			return false
 		}
 		p := groupPlacement{a: a, requirements: d, left: g.N}
-		for len(d.generic) > 0 && p.left > 0 {
+		for len(d.genericOn(nd)) > 0 && p.left > 0 {
 			p.assign(nd)
 		}
 		p.book(&candidate{node: nd, placed: int32(g.N)})

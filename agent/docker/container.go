@@ -66,6 +66,7 @@ func Translate(t *cluster.Task, n Node, networks map[string]string) (*Container,
 	if err != nil {
 		return nil, err
 	}
+	useReservedGPUs(extras.GPUs, t)
 	ports, bindings := hostPorts(t)
 	c := &Container{
 		Name: t.FullName(),
@@ -74,6 +75,7 @@ func Translate(t *cluster.Task, n Node, networks map[string]string) (*Container,
 			Labels:       labels(t, n.ID),
 			Env:          append(x.env, resourceEnv(t.GenericResources)...),
 			Hostname:     x.hostname,
+			Domainname:   spec.Labels[cluster.LabelDomainname],
 			WorkingDir:   spec.Dir,
 			User:         spec.User,
 			Tty:          spec.TTY,
@@ -85,6 +87,7 @@ func Translate(t *cluster.Task, n Node, networks map[string]string) (*Container,
 		Host: container.HostConfig{
 			Resources:      limits(t, extras, n.Description.Resources),
 			Privileged:     extras.Privileged,
+			Runtime:        extras.Runtime,
 			Mounts:         append(x.mounts, secretMounts(spec, filepath.Join(n.Files, t.ID))...),
 			PortBindings:   bindings,
 			LogConfig:      logConfig(t),
@@ -249,6 +252,16 @@ func specialRights(spec *swarm.ContainerSpec, allowed cluster.Allowance) (cluste
 	}
 	return x, fmt.Errorf("this node does not allow %s; "+
 		"to change that, see --allow in 'miniswarm node update --help'", strings.Join(missing, ", "))
+}
+
+// useReservedGPUs replaces counts by the GPUs that the task has reserved. The engine would always count from GPU 0.
+func useReservedGPUs(requests []container.DeviceRequest, t *cluster.Task) {
+	_, ids := cluster.DeclaredGPUs(t.GenericResources)
+	for i, r := range requests {
+		if 0 < r.Count && r.Count <= len(ids) {
+			requests[i].Count, requests[i].DeviceIDs, ids = 0, ids[:r.Count], ids[r.Count:]
+		}
+	}
 }
 
 func limits(t *cluster.Task, x cluster.Extras, node swarm.Resources) container.Resources {

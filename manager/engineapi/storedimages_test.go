@@ -1,7 +1,6 @@
 package engineapi
 
 import (
-	"net/http"
 	"strings"
 	"testing"
 

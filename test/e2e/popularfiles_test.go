@@ -45,7 +45,8 @@ func TestInitServicesHostPIDAndLongNames(t *testing.T) {
 		}
 		return err
 	})
-	expectParts(t, deploy(), "services.monitor.pid: ignored", "--allow privileged", "app_worker is unchanged")
+	file := writeFile(t, "compose.yml", strings.ReplaceAll(text, "IMAGE", c.witness+":1"))
+	c.exits(t, 1, "stack deploy -c "+file+" app", "services.monitor.pid: each node", "--allow privileged")
 	expectSameContainers(t, before, []replica{one("monitor"), one("worker")})
 
 	c.miniswarm(t, "vm1", "node", "update", "--allow", "privileged", "vm1")

@@ -124,7 +124,7 @@ func TestARemovedStackStartsNothingAtBoot(t *testing.T) {
 	file := writeFile(t, "compose.yml", fmt.Sprintf(`x-all: &all {image: "%s:1", deploy: {update_config: {monitor: 1s}}}
 services:
   always: {<<: *all, restart: always, ports: ["80:8000"]}
-  unless: {<<: *all, restart: unless-stopped, mac_address: "02:00:00:00:00:07"}
+  unless: {<<: *all, restart: unless-stopped}
   clean: {<<: *all, restart: on-failure, configs: [{source: inline, target: /etc/app/app.conf}]}
   killed: {<<: *all, restart: "on-failure:3", stop_signal: SIGKILL}
   blocked: {<<: *all, restart: always, ports: ["8080:8000"]}
@@ -143,8 +143,7 @@ configs: {inline: {content: text}}
 	p.shell("cp " + file + " .; compose up -d; compose stop blocked\n" +
 		"docker run -d --name other -p 8080:8000 " + c.witness + ":1; ! compose start blocked; docker rm -f other")
 	out := p.shell("miniswarm stack deploy --take-over")
-	expectParts(t, out, "blog_unless gets its mac_address again only")
-	expectNone(t, out, "has written outside", "blog_always gets its mac_address")
+	expectNone(t, out, "has written outside")
 	out = p.shell("miniswarm stack rm --wait blog")
 	expectAfterBoot("")
 	expectParts(t, out, "docker update --restart on-failure:3 blog-killed-1", "--restart always blog-blocked-1")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -102,4 +103,16 @@ func TestEverySettingIsClassified(t *testing.T) {
 	}
 	t.Logf("%d settings are allowed and %d refused, and all %d of the cluster and the nodes", len(all)-len(refused),
 		len(refused), len(settings.Of(settings.Cluster))+len(settings.Of(settings.Node)))
+}
+
+func TestKeysGetADomainnameButNoRuntime(t *testing.T) {
+	check := func(label, value string) *denial {
+		return checkContainer("shop", &swarm.ContainerSpec{Labels: map[string]string{label: value}})
+	}
+	if f := check(cluster.LabelDomainname, "example.org"); f != nil {
+		t.Errorf("domainname is refused: %v", f)
+	}
+	if check(cluster.LabelGPUs, cluster.GPURequests{Runtime: "nvidia"}.Label()) == nil {
+		t.Error("a key may choose the runtime")
+	}
 }

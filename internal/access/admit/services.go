@@ -143,7 +143,7 @@ func checkContainer(stack string, c *swarm.ContainerSpec) *denial {
 	}
 	return cmp.Or(
 		oneOf(containerField+"Isolation", c.Isolation, container.IsolationDefault),
-		checkLabels(containerField+"Labels", stack, c.Labels),
+		checkLabels(containerField+"Labels", stack, c.Labels, cluster.LabelDomainname),
 	)
 }
 

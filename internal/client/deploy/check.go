@@ -53,6 +53,12 @@ func (f *facts) lostSettings() (problems []api.Problem) {
 	if leader <= cluster.BaseFeatureLevel {
 		problems = append(problems, lostAliases(services)...)
 	}
+	for _, spec := range services {
+		if needs := cluster.FeatureOf(&spec); needs.Level > max(leader, 9) { // older features have their own texts
+			tooOld := cluster.FeatureLevelError{Feature: needs, Nodes: []string{"the managers"}}
+			problems = append(problems, api.Problem{Kind: "service", Name: spec.Name, Message: tooOld.Error()})
+		}
+	}
 	return slices.Concat(problems, lostDomains(leader, services), lostDiscovery(leader, services))
 }
 
@@ -174,8 +180,8 @@ const tooLarge = "the content is too large"
 // sizeLimits are the daemon's limits, by kind of object.
 var sizeLimits = map[string]string{"secret": "500 KiB", "config": "1000 KiB", "service": "4 MiB"}
 
-// missingImages returns the new images that no node has or can pull, each with its first service. An image that could
-// not be checked gets a warning.
+// missingImages returns the new images that no node has or can pull, and the pushed ones that hide another in a
+// registry, each with its first service. An image that could not be checked gets a warning.
 func (d *deployment) missingImages(ctx context.Context) []api.Problem {
 	services := d.specs.Services
 	problems, seen := make([]api.Problem, len(services)), make(map[[2]string]bool)
@@ -188,11 +194,11 @@ func (d *deployment) missingImages(ctx context.Context) []api.Problem {
 		isScheduled := spec.Labels[cluster.LabelSchedule] != "" // the daemon would refuse it halfway
 		old, exists := d.deployed[spec.Name]
 		key := [2]string{image, old.ID} // each deployed service may have its own stored credentials
-		isAvailable := d.digests[image] != "" || image == old.Spec.Labels[compose.LabelImage] ||
-			slices.Contains(d.unbuilt, image)
+		isAvailable := d.digests[image] != "" || image == old.Spec.Labels[compose.LabelImage]
+		mayHideAnother := d.isPushed(spec) && !d.keepsImage(spec)
 		needsNoRegistry := isOff || d.ResolveImage == "never"
 		mayComeLater := !exists && !isScheduled && needsNoRegistry
-		if seen[key] || isAvailable || mayComeLater {
+		if seen[key] || slices.Contains(d.unbuilt, image) || (isAvailable || mayComeLater) && !mayHideAnother {
 			continue
 		}
 		seen[key] = true
@@ -242,23 +248,26 @@ func (f *facts) locate(p api.Problem) error {
 	return f.stack.LocateField(p.Message, p.Field, p.Kind+"s", key)
 }
 
-// noteOldEngine names the keys that get lost because the daemon offers the API version of an old engine.
-func (p *planner) noteOldEngine() {
+// checkOldEngine refuses the keys that would get lost because the daemon offers the API version of an old engine.
+func (p *planner) checkOldEngine() {
 	version := p.apiVersion
 	for _, spec := range p.declared {
 		c := spec.TaskTemplate.ContainerSpec
-		note := func(isSet bool, key, api string, engine int) {
+		require := func(isSet bool, key, api string, engine int) {
 			if isSet && versions.LessThan(version, api) {
-				text := fmt.Sprintf("ignored: needs Docker Engine %d (API %s); this node has API %s", engine, api, version)
-				p.note(spec, key, text)
+				p.refuseKey(fmt.Sprintf("needs Docker Engine %d (API %s), but this node has API %s; "+
+					"upgrade its engine, or remove the setting", engine, api, version), "services", p.key(spec.Name), key)
 			}
 		}
-		note(c.Healthcheck != nil && c.Healthcheck.StartInterval != 0, "healthcheck.start_interval", "1.44", 25)
 		lacksSeccomp := c.Privileges.Seccomp != nil && c.Privileges.Seccomp.Mode == swarm.SeccompModeUnconfined
-		note(lacksSeccomp || c.Privileges.AppArmor != nil, "security_opt", "1.44", 25)
+		require(lacksSeccomp || c.Privileges.AppArmor != nil, "security_opt", "1.44", 25)
 		hasExec := func(m mount.Mount) bool { return m.TmpfsOptions != nil && len(m.TmpfsOptions.Options) > 0 }
-		note(slices.ContainsFunc(c.Mounts, hasExec), "tmpfs.exec", "1.46", 27)
-		note(c.OomScoreAdj != 0, "oom_score_adj", "1.46", 27)
+		require(slices.ContainsFunc(c.Mounts, hasExec), "tmpfs.exec", "1.46", 27)
+		require(c.OomScoreAdj != 0, "oom_score_adj", "1.46", 27)
+		if c.Healthcheck != nil && c.Healthcheck.StartInterval != 0 && versions.LessThan(version, "1.44") {
+			p.note(spec, "healthcheck.start_interval", // the first checks only come later
+				"ignored: needs Docker Engine 25 (API 1.44); this node has API "+version)
+		}
 	}
 }
 

@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -11,8 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// "pid: host" is ignored, with a note, where applying it would get a service rejected, stopped or moved. Versions
-// before 0.7 always ignore the key, and their files must keep working.
+// "pid: host" is refused before any change where applying it would get a service rejected, stopped or moved.
 
 func (f *facts) beginsHostPID(spec swarm.ServiceSpec) bool {
 	old := f.deployed[spec.Name].Spec
@@ -23,30 +21,16 @@ func (d *deployment) readHostPIDTasks(ctx context.Context) error {
 	return d.readTasks(ctx, d.beginsHostPID)
 }
 
-// whyHostPIDIsIgnored returns "" if the service gets what its file says.
-func (f *facts) whyHostPIDIsIgnored(spec swarm.ServiceSpec) string {
-	if !f.beginsHostPID(spec) {
-		return ""
-	}
-	id := f.deployed[spec.Name].ID
+func (p *planner) checkHostPID() {
 	isStopped := func(t swarm.Task) bool { return t.DesiredState != swarm.TaskStateRunning }
-	return hostPIDObstacle(f.leader.HostPID, id != "", slices.DeleteFunc(slices.Clone(f.tasks[id]), isStopped))
-}
-
-func (f *facts) withoutIgnoredHostPID(spec swarm.ServiceSpec) swarm.ServiceSpec {
-	if f.whyHostPIDIsIgnored(spec) != "" {
-		c := *spec.TaskTemplate.ContainerSpec
-		c.Labels = maps.Clone(c.Labels)
-		delete(c.Labels, cluster.LabelPID)
-		spec.TaskTemplate.ContainerSpec = &c
-	}
-	return spec
-}
-
-func (p *planner) noteHostPID() {
 	for _, spec := range p.declared {
-		if why := p.whyHostPIDIsIgnored(spec); why != "" {
-			p.note(spec, "pid", "ignored: "+why)
+		if !p.beginsHostPID(spec) {
+			continue
+		}
+		id := p.deployed[spec.Name].ID
+		tasks := slices.DeleteFunc(slices.Clone(p.tasks[id]), isStopped)
+		if why := hostPIDObstacle(p.leader.HostPID, id != "", tasks); why != "" {
+			p.refuseKey(why, "services", p.key(spec.Name), "pid")
 		}
 	}
 }

@@ -54,8 +54,8 @@ func (p *planner) planNetworks() {
 		switch {
 		case isDeployed && lacksIPv6:
 			key := p.stack.KeyOf(p.name, "networks", n.Name)
-			p.addNote(p.noteAt("ignored: network "+n.Name+" exists without this setting and cannot be changed; "+
-				"give the network a new name, or remove the stack first", "networks", key, "enable_ipv6"))
+			p.refuseKey("network "+n.Name+" exists without this setting and cannot be changed; "+
+				"give the network a new name, or remove the stack first", "networks", key, "enable_ipv6")
 		case !isDeployed && !planned[n.Name]:
 			planned[n.Name] = true
 			p.plan.networks = append(p.plan.networks, n)

@@ -40,7 +40,7 @@ func (f *facts) steps(waves [][]string) (steps []deployStep) {
 	holders := make(map[string][]string)       // by the key of a claim
 	for _, spec := range f.specs.Services {
 		key := f.key(spec.Name)
-		specs[key], held[key] = f.withoutIgnoredHostPID(spec), f.deployed[spec.Name].Spec
+		specs[key], held[key] = spec, f.deployed[spec.Name].Spec
 		own, _ := claimsOf(held[key]).keys()
 		for _, claim := range own {
 			holders[claim] = append(holders[claim], key)

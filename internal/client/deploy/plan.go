@@ -3,6 +3,7 @@ package deploy
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
@@ -60,6 +61,8 @@ func makePlan(f *facts) plan {
 	p.checkSecondWriters()
 	p.addFileLines()
 	p.addProblems()
+	p.checkHostPID()
+	p.checkOldEngine()
 	var steps []deployStep
 	for _, step := range p.steps(p.waves) {
 		steps = append(steps, p.planService(step))
@@ -79,8 +82,6 @@ func makePlan(f *facts) plan {
 		p.plan.configs = addContent(p.plan.configs, f, objectName{"config", spec.Name}, spec)
 	}
 
-	p.noteHostPID()
-	p.noteOldEngine()
 	p.noteHealthCheckHosts()
 	p.noteStores()
 	p.warnOfReplicaVolumes()
@@ -117,6 +118,11 @@ func (f *facts) planService(step deployStep) deployStep {
 }
 
 func (p *planner) refuse(err error) { p.plan.refusals = append(p.plan.refusals, err) }
+
+// refuseKey refuses a key of the Compose files that cannot take effect.
+func (p *planner) refuseKey(why string, path ...string) {
+	p.refuse(fmt.Errorf("%s: %s: %s", p.stack.Position(path...), strings.Join(path, "."), why))
+}
 
 func (p *planner) warn(format string, args ...any) {
 	p.plan.warnings = append(p.plan.warnings, fmt.Sprintf(format, args...))

@@ -17,7 +17,7 @@ import (
 
 const shopFile = `
 services:
-  db: {image: postgres, volumes: [data:/data], secrets: [password], pid: host, expose: [5432]}
+  db: {image: postgres, volumes: [data:/data], secrets: [password], expose: [5432]}
   web: {image: web, depends_on: [db], secrets: [token, twin]}
 networks: {default: {internal: true}}
 volumes: {data: {}}
@@ -46,7 +46,6 @@ func shopFacts(t *testing.T, dir string) *facts {
 	}
 	db := specs().Services[0]
 	db.TaskTemplate.ContainerSpec.Image = "postgres:latest@sha256:" + strings.Repeat("a", 64)
-	delete(db.TaskTemplate.ContainerSpec.Labels, cluster.LabelPID)
 	return &facts{
 		Options: Options{ResolveImage: "changed", Prune: true}, name: "shop", stack: stack,
 		waves: [][]string{{"db"}, {"web"}}, specs: specs(), declared: specs().Services,
@@ -62,7 +61,7 @@ func TestPlanHasTheChanges(t *testing.T) {
 		t.Fatalf("got %+v", p)
 	}
 	db, web := p.services[0], p.services[1]
-	if c := db.spec.TaskTemplate.ContainerSpec; db.resolvesImage || c.Image != imageOf(db.old) || cluster.HasHostPID(c) {
+	if c := db.spec.TaskTemplate.ContainerSpec; db.resolvesImage || c.Image != imageOf(db.old) {
 		t.Errorf("db would be replaced: %+v", c)
 	}
 	if web.old.ID != "" || !web.resolvesImage || len(web.after) != 1 {
@@ -149,6 +148,26 @@ func TestTakeoverChangesNoImageVersion(t *testing.T) {
 		}
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
+func TestKeysThatWouldBeLostAreRefused(t *testing.T) {
+	for want, edit := range map[string]func(*facts, *swarm.ContainerSpec){
+		"services.db.pid: deploy keys may not": func(f *facts, c *swarm.ContainerSpec) {
+			f.leader.HostPID, c.Labels[cluster.LabelPID] = &api.HostPID{Denied: true}, "host"
+		},
+		"services.db.oom_score_adj: needs Docker Engine 27": func(f *facts, c *swarm.ContainerSpec) {
+			f.apiVersion, c.OomScoreAdj = "1.45", 1
+		},
+		"domainname needs a newer miniswarm": func(f *facts, c *swarm.ContainerSpec) {
+			f.leader.FeatureLevel, c.Labels[cluster.LabelDomainname] = 9, "example.org"
+		},
+	} {
+		f := shopFacts(t, t.TempDir())
+		edit(f, f.declared[0].TaskTemplate.ContainerSpec)
+		if got := makePlan(f).refusals; len(got) != 1 || !strings.Contains(got[0].Error(), want) {
+			t.Errorf("got %v, want %s", got, want)
 		}
 	}
 }

@@ -75,7 +75,6 @@ func (f *facts) takeoverFacts() takeover.Facts {
 		old, isDeployed := f.deployed[spec.Name]
 		t.Services[f.key(spec.Name)] = takeover.Service{
 			ServiceSpec: spec, Image: f.imageFacts(spec), IsDeployed: isDeployed,
-			SetsMACAddress: compose.SetsMACAddress(f.stack, f.key(spec.Name)),
 			DeployedMounts: cmp.Or(old.Spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Mounts,
 		}
 	}

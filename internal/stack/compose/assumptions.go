@@ -19,7 +19,7 @@ const maxScannedFile = 256 << 10
 
 // noteAssumptions adds a note, a warning with a file and line, for services that would start but not work, because they
 // rely on behavior that only Docker Compose has: static IP addresses, attachable networks or fixed container names. The
-// checks are heuristics, so they never reject a file.
+// checks are heuristics, so they reject a file only if it uses a static address that nothing will have.
 func (s *Stack) noteAssumptions() {
 	keys, owners := sortedKeys(s.services), make(map[string]string) // by static address
 	for _, key := range keys {
@@ -41,7 +41,7 @@ func (s *Stack) noteAssumptions() {
 	for _, key := range keys {
 		c := s.services[key]
 		if len(owners) > 0 {
-			c.noteStaticAddresses(owners)
+			c.refuseStaticAddresses(owners)
 		}
 		if slices.ContainsFunc(c.Volumes, isSocket) {
 			c.noteUnattachableNetworks()
@@ -57,19 +57,19 @@ func wordsOf(texts ...string) []string {
 	})
 }
 
-func (c *service) noteStaticAddresses(owners map[string]string) {
-	const text = "nothing will answer at %s, because the static address of %s is ignored; %s"
+func (c *service) refuseStaticAddresses(owners map[string]string) {
+	const text = "nothing would answer at %s, because the cluster assigns the address of %s; %s"
 	for _, server := range c.DNS {
 		if owner := owners[server]; owner != "" {
-			c.stack.noteOnce(c.at("dns"), fmt.Sprintf(text, server, owner, "external names will not resolve through "+
-				"it, so remove it from the dns of every service, or name a DNS server outside the stack"))
+			c.fail(c.at("dns"), text, server, owner,
+				"remove it from the dns of every service, or name a DNS server outside the stack")
 		}
 	}
 	values := each(sortedKeys(c.Environment), func(name string) string { return orZero(c.Environment[name]) })
 	texts := slices.Concat(values, c.Command, c.Entrypoint, c.extraHosts())
 	for _, word := range append(wordsOf(texts...), texts...) {
 		if owner := owners[word]; owner != "" {
-			c.stack.note(c.at(), fmt.Sprintf(text, word, owner, "use the name "+owner+" instead"))
+			c.fail(c.at(), text, word, owner, "use the name "+owner+" instead")
 		}
 	}
 }

@@ -9,21 +9,16 @@ import (
 
 func TestNotesOnPopularFiles(t *testing.T) {
 	const (
-		unbound  = "\n  unbound: {image: a, networks: {default: {ipv4_address: 172.22.1.25}}}"
 		socket   = "volumes: [/var/run/docker.sock:/s, ./rules:/rules]"
 		executor = socket + "\n    environment: [EXECUTOR_NETWORK=app_default]"
 		kong     = "\n  kong: {image: a, container_name: supabase-kong}"
 	)
 	for _, c := range []struct{ keys, rules, env, want, not string }{
-		{keys: "dns: 172.22.1.25" + unbound, want: "external names will not resolve"},
-		{keys: "environment: [A=tcp://172.22.1.25:53]" + unbound, want: "use the name unbound"},
-		{keys: "command: ping 172.22.1.250" + unbound, not: "nothing will answer"},
 		{keys: executor, want: "networks.default.attachable: true"},
 		{keys: executor + "\nnetworks: {default: {attachable: true}}", not: "attachable"},
 		{keys: socket + kong, rules: `.appname == "supabase-kong"`, want: "app_kong.SLOT.ID"},
 		{keys: socket + kong, rules: "uri: http://supabase-kong:8000", not: "mentions"},
 		{keys: `volumes: ["/a:/b:ro,Z"]`, want: "z and Z are ignored"},
-		{keys: "pid: service:db", want: "pid: ignored"},
 		{keys: "pid: host", not: "ignored"},
 		{env: "export A=${A:-one}\nB=${A}\n", not: "is not set"},
 		{env: "B=${A}\nA=one\n", want: "A is not set"},

@@ -20,36 +20,32 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
-// This file handles the Compose keys that confine a container, such as security_opt and network_mode. A value that
-// confines is applied or rejected, never ignored, so that a service is never less isolated than its file says.
+// This file handles the Compose keys that confine a container, such as security_opt and network_mode, and the keys that
+// are refused. A value that confines, or changes what a program gets, is applied or rejected, never ignored.
 
-const wouldBeMoreOpen = "the service would be less confined than written"
+const (
+	wouldBeMoreOpen = "the service would be less confined than written"
+	wouldDiffer     = "the service would not run as written"
+)
 
-// confinesNothing has, for keys that are refused because they confine, the values that confine no more than Docker's
-// default does. They are ignored, and so is an empty value of any such key.
-var confinesNothing = map[string]func(c *service, value string) bool{
-	"cgroup": oneOf("host"), "cgroupns_mode": oneOf("host"), "cgroup_parent": oneOf(), "userns_mode": oneOf("host"),
-	"cpuset": oneOf(), "cpu_count": oneOf("0"), "cpu_percent": oneOf("0"),
-	"cpu_rt_period": oneOf("0"), "cpu_rt_runtime": oneOf("0", "-1"),
-	"mem_swappiness": oneOf("-1"), "blkio_config": oneOf(), "storage_opt": oneOf(),
-	"runtime": oneOf("runc", "io.containerd.runc.v2", "nvidia"),
-	"ipc":     func(_ *service, value string) bool { return value != "none" },
-	"cpu_shares": func(_ *service, value string) bool {
-		n, err := strconv.Atoi(value)
-		return err == nil && (n == 0 || n >= 1024)
-	},
+// changesNothing has, for keys that are refused, the values that give a service what it gets without the key. They are
+// ignored, and so is an empty value of any such key.
+var changesNothing = map[string]func(c *service, value string) bool{
+	"userns_mode": oneOf("host"), "ipc": oneOf("private", "shareable"), "runtime": oneOf("runc", "io.containerd.runc.v2"),
+	"cpu_count": oneOf("0"), "cpu_percent": oneOf("0"), "cpu_shares": oneOf("0", "1024"),
+	"cpu_rt_period": oneOf("0"), "cpu_rt_runtime": oneOf("0", "-1"), "mem_swappiness": oneOf("-1"),
+	"cgroupns_mode":  oneOf("host"), // Docker Compose has no such key
+	"use_api_socket": oneOf("false"), "use_service_name_alias": oneOf("true"),
+	"device_cgroup_rules": func(c *service, _ string) bool { return c.Privileged },
+	"external_links":      func(_ *service, list string) bool { return !strings.Contains(list, ":") }, // no alias
 	"memswap_limit": func(c *service, value string) bool { // by default, as much swap as memory
 		n, err := units.RAMInBytes(value)
 		memory := int64(orZero(c.Deploy.Resources.Limits).MemoryBytes)
-		return value == "-1" || err == nil && (n == 0 || memory > 0 && n >= 2*memory)
+		return value == "-1" && memory == 0 || err == nil && (n == 0 || n == 2*memory)
 	},
 	"umask": func(c *service, value string) bool {
-		mask, isNumber := c.raw["umask"].(int)
-		if !isNumber {
-			parsed, err := parseOctal(value)
-			mask, isNumber = int(parsed), err == nil
-		}
-		return isNumber && mask&^0o022 == 0
+		mask, err := parseOctal(value)
+		return c.raw["umask"] == 0o022 || c.raw["umask"] == value && err == nil && mask == 0o022
 	},
 }
 
@@ -57,21 +53,26 @@ func oneOf(values ...string) func(*service, string) bool {
 	return func(_ *service, value string) bool { return slices.Contains(values, value) }
 }
 
-// checkRefusedKeys fails at the first key that is refused with its value.
-func (c *service) checkRefusedKeys() {
-	for _, name := range sortedKeys(c.raw) {
-		key, isHarmless, value := keysByPath["services.*."+name], confinesNothing[name], c.raw[name]
-		isEmpty := value == nil || value == "" || mapping(value) != nil && len(mapping(value)) == 0
-		switch {
-		case key == nil || key.Support != Refused:
-		case isHarmless == nil:
-			c.fail(c.at(name), "unsupported option: %s", key.Explanation)
-		case isEmpty || isHarmless(c, fmt.Sprint(value)):
-			c.stack.note(c.at(name), "ignored: "+notForServices)
-		default:
-			c.fail(c.at(name), "%s, and %s: %s", notForServices, wouldBeMoreOpen, key.Explanation)
+// checkRefusedKeys fails at the first key that is refused with its value. The values are those below the keys of the
+// service, and pattern is that path as Keys has it.
+func (c *service) checkRefusedKeys(values map[string]any, pattern string, keys ...string) {
+	for _, name := range sortedKeys(values) {
+		key, isHarmless, value := keysByPath[pattern+name], changesNothing[name], values[name]
+		if key == nil || key.Support != Refused || name == "ipc" && value == "host" ||
+			name == "runtime" && value == "nvidia" {
+			continue
+		}
+		at := c.at(append(keys, name)...)
+		if isBlank(value) || isHarmless != nil && isHarmless(c, fmt.Sprint(value)) {
+			c.stack.note(at, "ignored: "+notForServices)
+		} else {
+			c.fail(at, "%s, and %s: %s", notForServices, wouldDiffer, key.Explanation)
 		}
 	}
+}
+
+func isBlank(value any) bool {
+	return slices.Contains([]string{"", "<nil>", "[]", "map[]"}, fmt.Sprint(value))
 }
 
 // applyNetworkMode leaves in NetworkMode only host or none, the network that the service then has alone.
@@ -158,11 +159,11 @@ func (c *service) readSecurityOptions() {
 			p.AppArmor = &swarm.AppArmorOpts{Mode: swarm.AppArmorModeDisabled}
 		case name == "label" && setSELinux(ensure(&p.SELinuxContext), value):
 		case name == "seccomp", name == "apparmor" && value == "docker-default",
-			name == "systempaths", name == "writable-cgroups", name == "credentialspec":
+			name == "writable-cgroups" && !isOn, name == "credentialspec":
 			c.stack.note(c.at("security_opt"), option+" is ignored: "+notForServices)
 		default:
 			c.fail(c.item("security_opt", option), "%s is %s, and %s: remove it",
-				option, notForServices, wouldBeMoreOpen)
+				option, notForServices, wouldDiffer)
 		}
 	}
 }

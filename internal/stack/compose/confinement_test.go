@@ -10,28 +10,26 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// A key may be ignored only if the service is then no more open than written. Whoever ignores a new key says here why.
-func TestNoIgnoredKeyConfines(t *testing.T) {
+// A key may be ignored only if the program gets the same without it. Whoever ignores a new key says here why.
+func TestNoIgnoredKeyMatters(t *testing.T) {
 	var classified []string
 	for _, keys := range map[string]string{
-		"grants more than the default": "uts oom_kill_disable device_cgroup_rules use_api_socket " +
-			"volumes[].bind.selinux external_links",
-		"names or describes": "domainname annotations ports[].name " +
-			"volumes[].volume.labels networks.*.interface_name networks.*.use_service_name_alias",
-		"chooses addresses or routes": "mac_address networks.*.mac_address networks.*.ipv4_address " +
-			"networks.*.ipv6_address networks.*.link_local_ips networks.*.gw_priority networks.*.priority " +
-			"networks.*.enable_ipv4 networks.*.ipam.options networks.*.ipam.config[].gateway " +
+		"has no effect on a usual engine": "oom_kill_disable volumes[].bind.selinux",
+		"describes":                       "annotations ports[].name volumes[].volume.labels",
+		"chooses addresses or routes": "networks.*.ipv4_address networks.*.ipv6_address networks.*.gw_priority " +
+			"networks.*.priority networks.*.enable_ipv4 networks.*.ipam.options networks.*.ipam.config[].gateway " +
 			"networks.*.ipam.config[].ip_range networks.*.ipam.config[].aux_addresses",
-		"makes or chooses the image": "platform pull_refresh_after",
-		"runs something more":        "jobs models provider post_start pre_start pre_stop depends_on.*.restart",
-		"is for development":         "attach develop",
+		"chooses among variants of the image": "platform pull_refresh_after",
+		"is needless with virtual addresses":  "depends_on.*.restart",
+		"is for development":                  "attach develop",
 	} {
 		classified = append(classified, strings.Fields(keys)...)
 	}
 	for _, k := range Keys {
 		name := strings.ReplaceAll(strings.TrimPrefix(k.Path, "services.*."), ".[]", "[]")
-		if isListed := slices.Contains(classified, name); isListed != (k.Support == Ignored) {
-			t.Errorf("%s is %s; listed as confining nothing: %t", name, k.Support, isListed)
+		isListed := slices.Contains(classified, name) || k.Path == "models" // a service's key of that name is refused
+		if isListed != (k.Support == Ignored) {
+			t.Errorf("%s is %s; listed as harmless: %t", name, k.Support, isListed)
 		}
 	}
 }
@@ -67,6 +65,10 @@ func TestWhatConfinesIsHonored(t *testing.T) {
 		{"entrypoint: ''", "Container.Command", `[""]`},
 		{"entrypoint: a\n---\nservices: {web: {entrypoint: []}}", "Container.Command", `[""]`},
 		{"entrypoint:", "Container.Command", ""},
+		{"domainname: example.org", `Container.Labels.io\.miniswarm\.domainname`, `"example.org"`},
+		{"ipc: host", "Container.Mounts", `[{"Type":"tmpfs","Target":"/dev/shm"}]`},
+		{"ipc: host\n    shm_size: 1k", "Container.Mounts.#.TmpfsOptions", `[{"SizeBytes":1024}]`},
+		{"ipc: host\n    volumes: [/dev/shm:/dev/shm]", "Container.Mounts.#.Type", `["bind"]`},
 	} {
 		opts := fileWith(web + "    " + c[0] + "\n")
 		opts.Dir, _ = os.Getwd()
@@ -101,6 +103,13 @@ func TestWhatConfinesAndCannotWorkIsRefused(t *testing.T) {
 		"volumes: ['/a:/a:ro,noexec']", "volumes: [{type: tmpfs, target: /t, tmpfs: {mode: 0}}]",
 		bridge + "host_binding_ipv4: 127.0.0.1}}}", bridge + "enable_icc: 'false'}}}",
 		bridge + "enable_ip_masquerade: 0}}}", bridge + "gateway_mode_ipv4: isolated}}}",
+		"cgroup: host", "cpu_shares: 2048", "umask: '002'", "umask: 22", "memswap_limit: -1\n    mem_limit: 1g",
+		"ipc: service:db", "pid: service:db", "uts: host", "mac_address: 02:00:00:00:00:01", "external_links: [a:b]",
+		"device_cgroup_rules: ['c 189:* rmw']", "use_api_socket: true", "models: [a]", "provider: {type: a}",
+		"post_start: [{command: a}]", "pre_start: [{command: a}]", "pre_stop: [{command: a}]",
+		"security_opt: [systempaths=unconfined]", "security_opt: [writable-cgroups=true]", "tmpfs: /t:suid",
+		"networks: {default: {mac_address: '02:00:00:00:00:01'}}", "networks: {default: {interface_name: a}}",
+		"networks: {default: {link_local_ips: [169.254.1.1]}}", "networks: {default: {use_service_name_alias: false}}",
 		"dns: 192.0.2.53:53", "dns: [192.0.2.53, ns.example.org]",
 	} {
 		key, _, _ := strings.Cut(line, ":")
@@ -116,9 +125,10 @@ func TestWhatConfinesAndCannotWorkIsRefused(t *testing.T) {
 
 func TestWhatConfinesNothingGetsANote(t *testing.T) {
 	for _, line := range []string{
-		"cgroup: host", "userns_mode: host", "ipc: host", "runtime: nvidia", "cpu_shares: 2048", "cpuset: ''",
-		"umask: 0022", "umask: '002'", "memswap_limit: -1", "memswap_limit: 2g\n    mem_limit: 1g", "blkio_config: {}",
-		"security_opt: [systempaths=unconfined]", "tmpfs: /t:suid", "tmpfs: /t:uid=5,mode=1777", "command: []",
+		"userns_mode: host", "ipc: host", "ipc: shareable", "runtime: runc", "cpu_shares: 1024", "cpuset: ''",
+		"umask: 0022", "umask: '022'", "memswap_limit: -1", "memswap_limit: 2g\n    mem_limit: 1g", "blkio_config: {}",
+		"tmpfs: /t:noatime", "tmpfs: /t:uid=5,mode=1777", "command: []", "post_start: []", "use_api_socket: false",
+		"external_links: [a]", "device_cgroup_rules: ['c 189:* rmw']\n    privileged: true",
 		"volumes: [{type: tmpfs, target: /t, tmpfs: {mode: 1777}}]",
 		"ports: [80]\nnetworks: {default: {internal: true}}",
 	} {
@@ -128,6 +138,20 @@ func TestWhatConfinesNothingGetsANote(t *testing.T) {
 	}
 	mustLoad(t, fileWith(web+"    cpuset: '0'\n    profiles: [off]\n"))
 	mustLoad(t, fileWith(web+"    cpuset: '0'\n---\n"+web+"    cpuset: !reset\n"))
+}
+
+func TestWhatWouldNotWorkIsRefused(t *testing.T) {
+	const unbound = "\n  unbound: {image: a, networks: {default: {ipv4_address: 172.22.1.25}}}"
+	for text, want := range map[string]string{
+		"    dns: 172.22.1.25" + unbound:                      "f:4: services.web.dns: nothing would answer",
+		"    environment: [A=tcp://172.22.1.25:53]" + unbound: "use the name unbound",
+		"jobs: {a: {image: a}}":                               "f:4: jobs: not supported",
+	} {
+		if _, err := Load(fileWith(web + text + "\n")); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %s", text, err, want)
+		}
+	}
+	mustLoad(t, fileWith(web+"    command: ping 172.22.1.250"+unbound+"\n"))
 }
 
 func TestEmptyCommandsArePrinted(t *testing.T) {
@@ -140,12 +164,12 @@ func TestEmptyCommandsArePrinted(t *testing.T) {
 }
 
 func TestHarmlessNotesShareALine(t *testing.T) {
-	s := mustLoad(t, fileWith(web+"    restart: always\n    uts: host\n    expose: [80]\n"+
+	s := mustLoad(t, fileWith(web+"    restart: always\n    annotations: [a=b]\n    expose: [80]\n"+
 		"  db: {image: a, restart: unless-stopped, ports: [{target: 1, name: a}]}\n"))
 	want := []string{
 		"f:4: services.web.restart: no action is needed for this and similar keys (3 in all): " +
 			"restart is read as the restart condition any; descriptions of ports are ignored",
-		"f:5: services.web.uts: ignored: not supported in stacks",
+		"f:5: services.web.annotations: ignored: not supported in stacks; use labels",
 	}
 	got := each(s.Notes, Note.String)
 	if !slices.Equal(got, want) {

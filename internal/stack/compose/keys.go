@@ -12,7 +12,7 @@ const (
 	// Ignored keys have no effect. A note names the file, the line and the reason.
 	Ignored Support = "ignored"
 	// Refused keys are errors, because without them the application would not work as intended, or would be less
-	// confined. A value that confines nothing is ignored.
+	// confined. A value that changes nothing is ignored.
 	Refused Support = "refused"
 )
 
@@ -46,10 +46,8 @@ const (
 	useEngineSetting   = "remove the key, and set it as the default of the nodes' Docker Engines"
 	quotaAsCPUs        = "the quota divided by the period is the CPU limit"
 	onlyDevelopment    = "only for development on one machine"
-	noModels           = "models are not supported"
-	noProviders        = "providers are not supported; run the resource from an image, or create it outside the stack"
 	automaticAddresses = "the cluster assigns addresses"
-	ownMACAddress      = "each task gets its own MAC address"
+	ownMACAddress      = "remove the key; each task gets its own MAC address"
 	noPullTimes        = "the cluster does not record when a tag was last resolved"
 	ifNodeAllows       = "only on nodes that allow it: `miniswarm node update --allow`"
 	fromEnvironment    = "content from an environment variable of the shell that runs `stack deploy`"
@@ -60,8 +58,8 @@ var Keys = []Key{
 	newKey("version", Honoured, "optional; files of all versions are read the same way"),
 	newKey("name", Added, "name of the stack, if the command names none"),
 	newKey("include", Added, "other projects, each with its own directory and `.env`"),
-	newKey("models", Ignored, noModels),
-	newKey("jobs", Ignored, "for a job, declare a service with deploy.mode replicated-job"),
+	newKey("models", Ignored, "at the top level, it only declares what a service may use"),
+	newKey("jobs", Refused, "for a job, declare a service with deploy.mode replicated-job"),
 
 	newKey("services.*.image", Honoured, "required, unless the service has `build`"),
 	newKey(buildPath, Added,
@@ -74,6 +72,7 @@ var Keys = []Key{
 		"missing files are skipped"),
 	newKey("services.*.labels", Honoured, "labels of the containers"),
 	newKey("services.*.hostname", Honoured, ""),
+	newKey("services.*.domainname", Added, "completes the container's own host name; other containers do not resolve it"),
 	newKey("services.*.extra_hosts", Honoured, "as a map, or as a list of `HOST:IP` or `HOST=IP`"),
 	newKey("services.*.dns", Honoured, "IP addresses, without a port"),
 	newKey("services.*.dns_search", Honoured, ""),
@@ -101,7 +100,7 @@ var Keys = []Key{
 	newKey("services.*.credential_spec", Honoured, ""),
 	newKey("services.*.oom_score_adj", Added, "needs Docker Engine 27"),
 	newKey("services.*.deploy", Honoured, "every key that Docker supports"),
-	newKey("services.*.deploy.resources.reservations.devices", Added, "only GPUs (capability `gpu`); same as `gpus`"),
+	newKey("services.*.deploy.resources.reservations.devices", Added, "as `gpus`; see [GPUs](../services.md#gpus)"),
 
 	newKey("services.*.depends_on", Added, "startup order"),
 	newKey("services.*.depends_on.*.restart", Ignored, "an update of one service does not restart another"),
@@ -119,7 +118,7 @@ var Keys = []Key{
 	newKey("services.*.restart", Honoured, "used if `deploy.restart_policy` is not set: `always` and `unless-stopped` "+
 		"mean the condition `any`, `on-failure` means `on-failure`, and `no` means `none`; see [restarts](#restarts)"),
 	newKey("services.*.tmpfs", Added, "mounts of type tmpfs, with `size=`, `mode=`, `ro` and `exec`; always "+
-		"`nosuid` and `nodev`; other options are refused if restrictive, otherwise ignored"),
+		"`nosuid` and `nodev`; `uid=`, `gid=` and tuning options are ignored, and others refused"),
 	newKey("services.*.volumes.[].tmpfs.mode", Added, "an octal number, such as `0700`"),
 	newKey("services.*.volumes.[].bind.create_host_path", Added,
 		"see [the project's files](../deploying.md#bind-mounts-and-project-files)"),
@@ -130,20 +129,15 @@ var Keys = []Key{
 	newKey("services.*.group_add", Added, "additional groups of the container's process"),
 	newKey("services.*.dns_opt", Added, "options of the container's DNS resolver"),
 	newKey("services.*.security_opt", Added, "`no-new-privileges`, `seccomp=` with `unconfined` or a file, `label=` "+
-		"and `apparmor=unconfined`; others are refused if restrictive, otherwise ignored"),
+		"and `apparmor=unconfined`; others are refused unless they name the default"),
 	newKey("services.*.privileged", Added, ifNodeAllows),
 	newKey("services.*.devices", Added, ifNodeAllows),
 	newKey("services.*.gpus", Added, ifNodeAllows),
-	newKey(pidPath, Added, "only [`host`](#host-pid-namespace); other values are ignored"),
+	newKey(pidPath, Added, "only [`host`](#host-pid-namespace); other values are refused"),
 	newKey(exposePath, Added, "opens nothing; a new replica [must listen](updates.md) on those of the TCP ports "+
 		"(at most 64) on which the last good version did"),
 
-	newKey("services.*.external_links", Ignored, "connect both services to the same external network"),
-	newKey("services.*.domainname", Ignored, notForServices),
-	newKey("services.*.mac_address", Ignored, ownMACAddress),
-	newKey("services.*.uts", Ignored, notForServices),
-	newKey("services.*.oom_kill_disable", Ignored, notForServices),
-	newKey("services.*.device_cgroup_rules", Ignored, notForServices+"; use devices"),
+	newKey("services.*.oom_kill_disable", Ignored, "Docker Engine also discards it, except with cgroup v1"),
 	newKey("services.*.annotations", Ignored, notForServices+"; use labels"),
 	newKey("services.*.platform", Ignored, "the image determines the platform; "+
 		"to choose nodes, use deploy.placement.constraints"),
@@ -151,13 +145,17 @@ var Keys = []Key{
 	newKey("services.*.pull_refresh_after", Ignored, noPullTimes),
 	newKey("services.*.attach", Ignored, onlyDevelopment),
 	newKey("services.*.develop", Ignored, onlyDevelopment),
-	newKey("services.*.models", Ignored, noModels),
-	newKey("services.*.provider", Ignored, noProviders),
-	newKey("services.*.post_start", Ignored, notForServices),
-	newKey("services.*.pre_start", Ignored, "the service starts WITHOUT these steps; make each step a service, "+
+	newKey("services.*.external_links", Refused, "remove the alias, and use the container's name on an external network"),
+	newKey("services.*.mac_address", Refused, ownMACAddress),
+	newKey("services.*.uts", Refused, `for the node's name, write hostname: "{{.Node.Hostname}}"`),
+	newKey("services.*.device_cgroup_rules", Refused, "list the devices under devices, or set privileged: true"),
+	newKey("services.*.models", Refused, "run the model from an image, or pass its address in environment"),
+	newKey("services.*.provider", Refused, "run the resource from an image, or create it outside the stack"),
+	newKey("services.*.post_start", Refused, "run the commands in entrypoint, or in a service that depends_on this one"),
+	newKey("services.*.pre_start", Refused, "make each step a service, "+
 		"and list it in depends_on with condition: service_completed_successfully"),
-	newKey("services.*.pre_stop", Ignored, notForServices+"; use stop_signal and stop_grace_period"),
-	newKey("services.*.use_api_socket", Ignored, "to use Docker's API in a container, mount its socket"),
+	newKey("services.*.pre_stop", Refused, "run the commands when the program gets its stop_signal"),
+	newKey("services.*.use_api_socket", Refused, "add /var/run/docker.sock:/var/run/docker.sock to volumes"),
 	newKey("services.*.volumes_from", Refused, "declare the volume under the top-level volumes "+
 		"and mount it in each service"),
 	newKey("services.*.volume_driver", Refused, "set the driver under the top-level volumes"),
@@ -165,7 +163,7 @@ var Keys = []Key{
 	newKey("services.*.cgroupns_mode", Refused, useEngineSetting),
 	newKey("services.*.cgroup_parent", Refused, useEngineSetting),
 	newKey("services.*.userns_mode", Refused, useEngineSetting),
-	newKey("services.*.runtime", Refused, useEngineSetting),
+	newKey("services.*.runtime", Refused, "only nvidia is supported; make another one the default of the nodes' engines"),
 	newKey("services.*.storage_opt", Refused, useEngineSetting),
 	newKey("services.*.cpuset", Refused, useCPUs),
 	newKey("services.*.cpu_shares", Refused, useCPUs),
@@ -176,7 +174,7 @@ var Keys = []Key{
 	newKey("services.*.memswap_limit", Refused, "remove the key; swap is then as large as the memory limit"),
 	newKey("services.*.mem_swappiness", Refused, removeIt),
 	newKey("services.*.blkio_config", Refused, removeIt),
-	newKey("services.*.ipc", Refused, removeIt),
+	newKey("services.*.ipc", Refused, "remove the key; only host is supported, and gives a large /dev/shm"),
 	newKey("services.*.umask", Refused, "set the umask in the container's command"),
 
 	newKey("services.*.ports.[].name", Ignored, describesPort),
@@ -186,11 +184,11 @@ var Keys = []Key{
 	newKey("services.*.volumes.[].volume.labels", Ignored, "set the labels under the top-level volumes"),
 	newKey("services.*.networks.*.ipv4_address", Ignored, automaticAddresses),
 	newKey("services.*.networks.*.ipv6_address", Ignored, automaticAddresses),
-	newKey("services.*.networks.*.link_local_ips", Ignored, automaticAddresses),
-	newKey("services.*.networks.*.mac_address", Ignored, ownMACAddress),
-	newKey("services.*.networks.*.interface_name", Ignored, notForServices),
+	newKey("services.*.networks.*.link_local_ips", Refused, removeIt),
+	newKey("services.*.networks.*.mac_address", Refused, ownMACAddress),
+	newKey("services.*.networks.*.interface_name", Refused, "remove the key, and find the interface by its subnet"),
 	newKey("services.*.networks.*.gw_priority", Ignored, notForServices),
-	newKey("services.*.networks.*.use_service_name_alias", Ignored, notForServices),
+	newKey("services.*.networks.*.use_service_name_alias", Refused, "remove the key, or rename the service"),
 	newKey("services.*.networks.*.priority", Ignored, notForServices),
 
 	newKey("networks.*", Honoured, "`name`, `driver` (`bridge` is read as `overlay`), `internal`, `attachable`, "+

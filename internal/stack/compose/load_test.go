@@ -108,7 +108,7 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 		{"env_file: name.env", `name.env:1: unexpected character "$" in the name`},
 		{"env_file: [none.env]", "f:4: services.web.env_file.0: cannot read variables: open none.env"},
 		{"extends: {file: base.yml, service: base}", "base.yml:3: services.base.mem_limit: invalid size"},
-		{"\n  db: {provider: {type: cloud}}", "f:5: services.db.provider: providers are not supported"},
+		{"\n  db: {provider: {type: cloud}}", "f:5: services.db.provider: not supported in stacks"},
 		{"extends: nobody", "f:4: services.web.extends: there is no service nobody in f"},
 		{"\ninclude: [loop.yml]", "loop.yml:1: include.0: the files include each other"},
 		{"secrets: [a]\nsecrets: {a: {environment: A}}",
@@ -306,13 +306,12 @@ func TestMarkdownFence(t *testing.T) {
 }
 
 func TestUnsupportedFeaturesHaveAdvice(t *testing.T) {
-	for key, want := range map[string]string{
-		"pre_start: [{command: migrate}]":                 "service_completed_successfully",
-		"provider: {type: cloud}":                         "providers are not supported",
-		"volumes: [{type: image, source: b, target: /b}]": "COPY --from",
-	} {
-		if notes := mustLoad(t, fileWith(web+"    "+key)).Notes; len(notes) != 1 || !strings.Contains(notes[0].Text, want) {
-			t.Errorf("%s: the notes are %v, want one with %q", key, notes, want)
-		}
+	_, err := Load(fileWith(web + "    pre_start: [{command: migrate}]"))
+	if err == nil || !strings.Contains(err.Error(), "service_completed_successfully") {
+		t.Errorf("pre_start: got %v", err)
+	}
+	notes := mustLoad(t, fileWith(web+"    volumes: [{type: image, source: b, target: /b}]")).Notes
+	if len(notes) != 1 || !strings.Contains(notes[0].Text, "COPY --from") {
+		t.Errorf("an image mount: the notes are %v", notes)
 	}
 }

@@ -22,9 +22,9 @@ const (
 var (
 	// tmpfsDefaults are the options that the engine gives every tmpfs.
 	tmpfsDefaults = []string{"", "defaults", "nosuid", "nodev"}
-	// tmpfsIgnored are the options that confine nothing.
+	// tmpfsIgnored are the options that change nothing that a program relies on.
 	tmpfsIgnored = []string{
-		"suid", "dev", "sync", "async", "dirsync", "atime", "noatime", "diratime", "nodiratime", "relatime",
+		"sync", "async", "dirsync", "atime", "noatime", "diratime", "nodiratime", "relatime",
 		"norelatime", "strictatime", "nostrictatime", "mand", "nomand", "private", "rprivate", "mpol", "huge",
 	}
 	// lostVolumeOptions are meant to confine, but compose-go drops them from the short form of a volume.
@@ -72,7 +72,7 @@ func (c *service) tmpfsMount(item string) model.ServiceVolumeConfig {
 		case slices.Contains(tmpfsIgnored, name):
 			c.stack.note(c.at("tmpfs"), "the option "+option+" is ignored: "+notForServices)
 		default:
-			fail("the option %s is %s, and %s: remove it", option, notForServices, wouldBeMoreOpen)
+			fail("the option %s is %s, and %s: remove it", option, notForServices, wouldDiffer)
 		}
 	}
 	if owner != "" && o.Mode != 0 && o.Mode&0o007 != 0o007 {

@@ -33,17 +33,6 @@ func FixedAddresses(s *Stack, key, name string) *network.EndpointIPAMConfig {
 	return &network.EndpointIPAMConfig{IPv4Address: v4, IPv6Address: v6}
 }
 
-// SetsMACAddress reports whether the service with that key has a mac_address on any network.
-func SetsMACAddress(s *Stack, key string) bool {
-	raw := s.services[key].raw
-	for _, n := range mapping(raw["networks"]) {
-		if mapping(n)["mac_address"] != nil {
-			return true
-		}
-	}
-	return raw["mac_address"] != nil
-}
-
 // NetworkKey returns the key of the network that has this name in an engine.
 func NetworkKey(s *Stack, name string) string {
 	return s.KeyOf(s.Name, "networks", shortened(s.Name, withoutDots(name)))

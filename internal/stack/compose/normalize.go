@@ -25,6 +25,9 @@ func (s *Stack) normalize() error {
 			}
 		}
 	}
+	if !isBlank(s.model["jobs"]) {
+		first = cmp.Or(first, s.errorAt(notForServices+": "+keysByPath["jobs"].Explanation, "jobs"))
+	}
 	first = cmp.Or(first, s.replaceDots())
 	s.resolveAliases()
 	s.noteLongNames()

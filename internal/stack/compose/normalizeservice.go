@@ -11,6 +11,7 @@ import (
 
 	model "github.com/compose-spec/compose-go/v2/types"
 	"github.com/distribution/reference"
+	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-connections/nat"
 	"github.com/google/shlex"
@@ -123,6 +124,9 @@ func (s *Stack) addService(in *model.ServiceConfig, raw map[string]any) error {
 	c.moveToDeploy()
 	c.applyCPUQuota()
 	c.addHostAccess()
+	if c.DomainName != "" {
+		c.Labels[cluster.LabelDomainname] = c.DomainName
+	}
 	c.readRestart()
 	c.readAliasKeys()
 	c.check()
@@ -131,7 +135,11 @@ func (s *Stack) addService(in *model.ServiceConfig, raw map[string]any) error {
 }
 
 func (c *service) check() {
-	c.checkRefusedKeys()
+	c.checkRefusedKeys(c.raw, "services.*.")
+	networks := mapping(c.raw["networks"])
+	for _, key := range sortedKeys(networks) {
+		c.checkRefusedKeys(mapping(networks[key]), "services.*.networks.*.", "networks", key)
+	}
 	for _, server := range c.DNS {
 		if _, err := netip.ParseAddr(server); err != nil && server != "" {
 			c.fail(c.item("dns", server), "%q is not an IP address: write one without a port, as in 192.0.2.53", server)
@@ -139,8 +147,6 @@ func (c *service) check() {
 	}
 	switch _, err := reference.ParseAnyReference(c.Image); {
 	case c.Image == "" && c.raw["build"] != nil:
-	case c.Image == "" && c.raw["provider"] != nil:
-		c.fail(c.at("provider"), noProviders)
 	case c.Image == "":
 		c.fail(c.at("image"), "no image specified: add the key image")
 	case err != nil:
@@ -328,6 +334,13 @@ func (c *service) mounts() (out []model.ServiceVolumeConfig) {
 		}
 		addTmpfs("shm_size", c.tmpfsMount(fmt.Sprint("/dev/shm:size=", int64(max(c.ShmSize, 0)))))
 	}
+	if c.raw["ipc"] == "host" {
+		c.stack.note(c.at("ipc"), "the service does not share the node's IPC namespace; "+
+			"its own /dev/shm is as large as the node's, unless shm_size or a mount sets it")
+		if index("/dev/shm") < 0 {
+			out = append(out, c.tmpfsMount("/dev/shm")) // without a size: half of the memory, like the node's
+		}
+	}
 	return out
 }
 
@@ -366,7 +379,6 @@ func either[T comparable](c *service, short string, a T, long string, b T) T {
 	return b
 }
 
-// pidPath is the key pid. An invalid value gets only a note, because earlier releases accept any.
 const pidPath = "services.*.pid"
 
 // addHostAccess adds the labels that ask for the host's PID namespace, privileges, devices and GPUs.
@@ -376,32 +388,50 @@ func (c *service) addHostAccess() {
 	case "host":
 		c.Pid, c.Labels[cluster.LabelPID] = "host", "host"
 	default:
-		c.stack.note(c.at("pid"), "ignored: only host is supported in stacks")
+		c.fail(c.at("pid"), "a task cannot share the processes of another container: write host, or remove the key")
 	}
 	if c.Privileged {
 		c.Labels[cluster.LabelPrivileged] = "true"
 	}
+	c.addGPUs()
 	if len(c.Devices) > 0 {
 		c.Labels[cluster.LabelDevices] = strings.Join(each(c.Devices, deviceText), ",")
 	}
-	gpus := c.Gpus
-	for _, d := range orZero(c.Deploy.Resources.Reservations).Devices {
-		if slices.Contains(d.Capabilities, "gpu") {
-			gpus = append(gpus, d)
-		} else {
-			c.stack.note(c.at("deploy.resources.reservations.devices"),
-				"devices without the capability gpu are ignored")
+}
+
+// addGPUs asks for what Docker Compose would send to the engine, in the same order. It takes CDI names from Devices.
+func (c *service) addGPUs() {
+	var r cluster.GPURequests
+	add := func(d model.DeviceRequest, capabilities ...string) {
+		if d.Count == 0 && len(d.IDs) == 0 {
+			return
 		}
+		capabilities = slices.Compact(slices.Sorted(slices.Values(append(capabilities, d.Capabilities...))))
+		r.Devices = append(r.Devices, container.DeviceRequest{
+			Driver: d.Driver, Count: max(int(d.Count), -1), DeviceIDs: d.IDs,
+			Capabilities: [][]string{capabilities}, Options: d.Options,
+		})
 	}
-	for _, d := range gpus { // the last request counts
-		switch {
-		case len(d.IDs) > 0:
-			c.Labels[cluster.LabelGPUs] = "device=" + strings.Join(d.IDs, ",")
-		case d.Count > 0:
-			c.Labels[cluster.LabelGPUs] = fmt.Sprint(d.Count)
-		case d.Count < 0:
-			c.Labels[cluster.LabelGPUs] = "all"
+	for _, d := range orZero(c.Deploy.Resources.Reservations).Devices {
+		add(d)
+	}
+	cdi := model.DeviceRequest{Driver: "cdi"}
+	c.Devices = slices.DeleteFunc(c.Devices, func(d model.DeviceMapping) bool {
+		isName := !path.IsAbs(d.Source) && strings.Contains(d.Source, "=") // VENDOR/CLASS=NAME
+		if isName {
+			cdi.IDs = append(cdi.IDs, deviceText(d))
 		}
+		return isName
+	})
+	add(cdi)
+	for _, d := range c.Gpus {
+		add(d, "gpu")
+	}
+	if c.raw["runtime"] == "nvidia" {
+		r.Runtime = "nvidia"
+	}
+	if r.Devices != nil || r.Runtime != "" {
+		c.Labels[cluster.LabelGPUs] = r.Label()
 	}
 }
 

@@ -31,9 +31,6 @@ func (d *decider) compare(s Service, replicas []api.ComposeContainer) {
 	}
 	d.compareCount(s, replicas)
 	d.compareImage(s, replicas)
-	if s.SetsMACAddress && len(s.TaskTemplate.Networks) > 0 { // the engine ignores it when it reconnects a container
-		d.warn("if you go back to Compose, %s gets its mac_address again only with 'up -d --force-recreate'", s.Name)
-	}
 	for i, c := range replicas {
 		d.compareName(s, c, i+1)
 		if c.Details == nil {

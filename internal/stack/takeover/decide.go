@@ -40,7 +40,6 @@ type Service struct {
 	Image          Image
 	IsDeployed     bool
 	DeployedMounts []mount.Mount
-	SetsMACAddress bool
 }
 
 // Plan is the result of [Decide].

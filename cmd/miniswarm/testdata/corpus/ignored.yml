@@ -9,10 +9,7 @@ services:
     external_links: [other]
     network_mode: bridge
     restart: on-failure:5
-    domainname: example.com
-    ipc: host
-    mac_address: "02:42:ac:11:65:43"
-    pid: "container:other"
+    ipc: shareable
     userns_mode: host
     depends_on: [cache]
   db:
