@@ -46,6 +46,9 @@ var chaosBugs = []struct {
 	}, {
 		name: "a silent node is dead", check: checkGaps, script: "gap vm3 for=2s",
 		bug: edit{"ingress/deadpeers.go", "return (kept || in.Leaderless) && silence >= in.DownAfter", "return true"},
+	}, {
+		name: "a release resets the flags", check: checkClosed, script: "release prime",
+		bug: edit{"internal/access/admit/files.go", "if !isFromFile(snap, spec) {", "if true {"},
 	},
 }
 

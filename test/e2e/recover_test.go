@@ -164,6 +164,13 @@ func TestRecover(t *testing.T) {
 	expectSameContainers(t, now2, c.waitRunning(t, "w", 8))
 	eventually(t, "every container has a task", stepTimeout, func() error { return c.checkContainers(ctx) })
 	c.waitReachable(t, 1)
+
+	c.miniswarm(t, survivor, "leave")
+	for _, secrets := range []string{"manager.former", "set-aside", "raft*", "certificates/*"} {
+		if left, _ := filepath.Glob(filepath.Join(c.Dir(), survivor, "miniswarm", secrets)); len(left) > 0 {
+			t.Errorf("leave has left %s", left)
+		}
+	}
 }
 
 // personDelay is a short time for a person who has to log in to another machine, and more than twice the silence after
