@@ -332,9 +332,9 @@ func show(paths []string) error {
 		if err := errors.Join(syscall.Stat(path, &st), syscall.Statfs(path, &fs)); err != nil {
 			return err
 		}
-		const tmpfs, readOnly = 0x01021994, 1 // statfs(2)
+		const tmpfs, ramfs, readOnly = 0x01021994, 0x858458f6, 1 // statfs(2)
 		f.Mode, f.UID, f.GID = fmt.Sprintf("%04o", st.Mode&0o7777), st.Uid, st.Gid
-		f.Tmpfs, f.ReadOnly = fs.Type == tmpfs, fs.Flags&readOnly != 0
+		f.Tmpfs, f.ReadOnly = fs.Type == tmpfs || uint32(fs.Type) == ramfs, fs.Flags&readOnly != 0
 		if err := enc.Encode(f); err != nil {
 			return err
 		}
