@@ -57,6 +57,8 @@ func TestProjectFilesTravel(t *testing.T) {
 
 	c.miniswarm(t, "vm1", "service", "cp", writeFile(t, "own", "of-the-task"), "project_web.1:/data/own")
 	c.runScript(t, "vm1", "echo of-the-project >"+dir+"/data/own")
+	c.exits(t, 1, "stack deploy -c "+dir+"/compose.yml project", "the edit is NOT deployed", "Nothing was created")
+	c.runScript(t, "vm1", "echo seed-1 >"+dir+"/data/db") // now only what a task has written differs
 	expectParts(t, deploy(), "the edit is NOT deployed", `a task has changed "own"`)
 	c.miniswarm(t, "vm1", "stack", "rm", "--wait", "project")
 	expectParts(t, deploy(), "the edit is NOT deployed", "Warning: service project_web")
