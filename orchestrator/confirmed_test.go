@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/cluster"
-
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // After an election, the monitor period may be over before the node has reported a crash.

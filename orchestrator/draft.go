@@ -3,11 +3,10 @@ package orchestrator
 import (
 	"slices"
 
-	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
-
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
 	"github.com/miniswarm/miniswarm/scheduler"

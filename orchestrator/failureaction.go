@@ -2,14 +2,14 @@ package orchestrator
 
 import (
 	"cmp"
-	"github.com/miniswarm/miniswarm/internal/https/restriction"
-	"github.com/miniswarm/miniswarm/internal/image/imagename"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
+	"github.com/miniswarm/miniswarm/internal/https/restriction"
+	"github.com/miniswarm/miniswarm/internal/image/imagename"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"

@@ -4,9 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
-
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
 	"github.com/miniswarm/miniswarm/scheduler"

@@ -10,12 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/cluster/protocol"
-
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 

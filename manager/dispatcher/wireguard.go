@@ -42,15 +42,17 @@ func optsOut(c *cluster.Cluster) bool {
 	return c != nil && c.Spec.Labels[cluster.LabelEncrypt] == "false"
 }
 
-// storedPolicy returns the policy to store for a node that is exposed or not from now on. A node that sent plain text
-// from a public address before, or has peers that can do nothing else, must not be cut off by a closed port.
-func storedPolicy(snap *cluster.Snapshot, old *cluster.Node, exposed bool) cluster.EncryptionPolicy {
+// storedPolicy returns the policy to store for a node that has an address, and is exposed or not, from now on. A node
+// that sent plain text from there before, or has peers that can do nothing else, must not be cut off by a closed port.
+func storedPolicy(snap *cluster.Snapshot, old *cluster.Node, addr string, exposed bool) cluster.EncryptionPolicy {
 	if old == nil || !exposed || optsOut(snap.Cluster()) {
 		return ""
 	}
 	hadSession := func(n *cluster.Node) bool { return n.Instance != "" }
-	addr, _ := netip.ParseAddr(old.DataAddr)
-	if w := old.WireGuard(); w.Policy != "" || hadSession(old) && w.Exposed(addr) {
+	w := old.WireGuard()
+	former, _ := netip.ParseAddr(old.DataAddr)
+	wasThere := old.DataAddr == addr || w.Exposed(former) // only some leaders see a node through its router
+	if w.Policy != "" || hadSession(old) && wasThere {
 		return w.Policy
 	}
 	for n := range snap.Nodes() {
@@ -74,7 +76,7 @@ func (s *session) description(h *protocol.Hello) *swarm.NodeDescription {
 	}
 	snap := s.d.cfg.Store.Snapshot()
 	addr, _ := netip.ParseAddr(s.addr)
-	w.Policy = storedPolicy(snap, snap.Node(s.nodeID), w.Exposed(addr) && encryptsPublic(h.Description))
+	w.Policy = storedPolicy(snap, snap.Node(s.nodeID), s.addr, w.Exposed(addr) && encryptsPublic(h.Description))
 	d := cluster.WithWireGuard(h.Description, w)
 	if n := snap.Node(s.nodeID); n != nil && bindsource.Of(d) == "" {
 		d = bindsource.With(d, bindsource.Of(n.Description)) // a restarted daemon has not been sent the paths yet

@@ -143,7 +143,7 @@ func (c *objectCheck) add(kind, name string, err error) {
 func (c *objectCheck) apply(r *http.Request, req *api.CheckRequest) (valid []swarm.ServiceSpec, err error) {
 	sim := dryrun.New(c.snap, time.Now())
 	sim.IsEmpty = c.isEmpty
-	admitIn(sim, r) // the request has no registry credentials, so the registries are queried later
+	admitIn(sim, r, true) // the request has no registry credentials, so the registries are queried later
 	if err := sim.Apply(&dryrun.Request{Remove: req.Remove}); err != nil {
 		return nil, err
 	}

@@ -106,7 +106,7 @@ func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req d
 		if err != nil {
 			return err
 		}
-		pulls := admitIn(sim, r)
+		pulls := admitIn(sim, r, req.Release != nil)
 		sim.IsEmpty = asksIfEmpty(r.Context(), c)
 		if err := sim.Apply(&req); err != nil {
 			return s.explainUnknownNetwork(r.Context(), err)

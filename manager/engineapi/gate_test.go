@@ -18,18 +18,21 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
+const testKey = "SHA256:test"
+
 // grant stores a grant, and returns the world as its holder reaches it.
 func (w *world) grant(g cluster.Grant) *world {
 	w.t.Helper()
 	w.control.mu.Lock()
 	w.control.inTouch = true
 	w.control.mu.Unlock()
+	g.Key = testKey
 	must[api.GrantResponse](w, http.StatusOK, "POST", api.CreateGrant.Path(), api.GrantRequest{Grant: g})
-	return w.throughLine(g.Name, g.Key)
+	return w.throughRelay(g.Name)
 }
 
 // throughRelay returns the world in which every connection is made by the relay of a grant.
-func (w *world) throughRelay(name string) *world { return w.throughLine(name, "") }
+func (w *world) throughRelay(name string) *world { return w.throughLine(name, testKey) }
 
 // throughLine is throughRelay for a line of authorized_keys with a key's fingerprint.
 func (w *world) throughLine(name, key string) *world {

@@ -69,6 +69,9 @@ func createGrant(c Manager, w http.ResponseWriter, r *http.Request, req api.Gran
 		case before == nil && req.Replace:
 			return nil, apierror.New(http.StatusNotFound, "there is no grant named %s to replace: check the name with "+
 				"'miniswarm access ls', or leave out --replace to create it", g.Name)
+		case before == nil && g.Key == "" && snap.CheckFeature(cluster.FeatureGrantKey) == nil:
+			return nil, apierror.BadRequest("a new grant needs the fingerprint of its key, or revoked lines of " +
+				"authorized_keys would work for it: upgrade the miniswarm command to 0.11")
 		case before != nil && grants.Same(*before, g):
 			response.Grant = *before
 			return &cluster.Txn{}, nil

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/grants"
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
@@ -27,7 +28,9 @@ func TestAGrantBelongsToOneKey(t *testing.T) {
 			line.http.CloseIdleConnections()
 		}
 	}
-	create(http.StatusOK, old, false, false)
+	create(http.StatusBadRequest, old, false, false)
+	stored := &cluster.Grant{ID: "g", Name: "viewer", Read: true}
+	admin.control.put(t, grants.Set(admin.control.snapshot(), "viewer", stored).Object)
 	create(http.StatusOK, fresh, true, true) // a change of permissions revokes no key of an old grant
 	onlyWorks(old)
 	for _, key := range []string{leaked, fresh} {

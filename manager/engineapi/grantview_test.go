@@ -245,7 +245,7 @@ func TestANewGrantHasThePathsOfTheManagerThatWasAsked(t *testing.T) {
 	f := follower(t, withAllRoutes(t, http.NotFound))
 	f.api.cfg.Socket = "/srv/follower.sock"
 	got := must[api.GrantResponse](f, http.StatusOK, "POST", api.CreateGrant.Path(),
-		api.GrantRequest{Grant: cluster.Grant{Name: "viewer", Read: true}})
+		api.GrantRequest{Grant: cluster.Grant{Name: "viewer", Read: true, Key: testKey}})
 	if got.Socket != f.api.cfg.Socket || got.Program == "" {
 		t.Errorf("got %+v", got)
 	}

@@ -51,12 +51,12 @@ func byAdministrator(r *http.Request) admit.Request {
 }
 
 // admittedSpec authorizes a spec before its other checks, and adds the access restrictions that its sender may not
-// omit. It returns notes about them. old and hasAddresses are as for [admit.KeepClosed].
+// omit. It returns notes about them. old and isRelease are as for [admit.KeepClosed].
 func admittedSpec(
-	r *http.Request, snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service, hasAddresses bool,
+	r *http.Request, snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service, isRelease bool,
 ) (notes []string, err error) {
 	badLabel := specs.CheckRestrictions(*spec, old)
-	notes = admit.KeepClosed(snap, spec, old, hasAddresses)
+	notes = admit.KeepClosed(snap, spec, old, isRelease)
 	asked := &cluster.Service{Service: swarm.Service{Spec: *spec}}
 	g := caller.Of(r.Context()).Grant
 	if g == nil {
@@ -116,7 +116,7 @@ func verifyPulls(ctx context.Context, engine *localengine.Engine, pulls []admit.
 }
 
 // admitIn makes a dry run authorize changes as real requests do. pulls collects the image pulls that must be proved.
-func admitIn(sim *dryrun.Simulation, r *http.Request) (pulls *[]admit.Pull) {
+func admitIn(sim *dryrun.Simulation, r *http.Request, isRelease bool) (pulls *[]admit.Pull) {
 	pulls = new([]admit.Pull)
 	sim.Admit = func(snap *cluster.Snapshot, changes []cluster.Change) ([]cluster.Change, error) {
 		result, err := admitted(r, snap, changes)
@@ -124,7 +124,7 @@ func admitIn(sim *dryrun.Simulation, r *http.Request) (pulls *[]admit.Pull) {
 		return result.Changes, err
 	}
 	sim.AdmitSpec = func(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) ([]string, error) {
-		return admittedSpec(r, snap, spec, old, true) // Docker's CLI has no dry runs
+		return admittedSpec(r, snap, spec, old, isRelease)
 	}
 	if g := caller.Of(r.Context()).Grant; g != nil {
 		sim.LabelsOf = func(name string) map[string]string {

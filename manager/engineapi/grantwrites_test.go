@@ -526,6 +526,7 @@ func TestKeysLearnBeforehandWhichStacksTheyMayChange(t *testing.T) {
 func TestAChangedGrantKeepsItsImages(t *testing.T) {
 	admin, _ := withNeighbours(t)
 	set := func(g cluster.Grant, replace bool) *cluster.Grant {
+		g.Key = testKey
 		return new(must[api.GrantResponse](admin, http.StatusOK, "POST", api.CreateGrant.Path(),
 			api.GrantRequest{Grant: g, Replace: replace}).Grant)
 	}

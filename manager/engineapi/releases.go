@@ -123,7 +123,7 @@ func dryRunRollback(
 	if err != nil {
 		return err
 	}
-	admitIn(sim, r) // a release has no image that is new to its stack
+	admitIn(sim, r, true) // a release has no image that is new to its stack
 	if err := sim.Commit(stack.Changes()); err != nil {
 		return err
 	}

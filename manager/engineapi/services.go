@@ -3,7 +3,6 @@ package engineapi
 import (
 	"crypto/rand"
 	"encoding/hex"
-	"github.com/miniswarm/miniswarm/internal/access/admit"
 	"net/http"
 	"reflect"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/admit"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -143,7 +143,7 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 		}
 		svc := &cluster.Service{RegistryAuth: r.Header.Get(headerRegistryAuth)}
 		svc.ID, svc.Spec = id, resolved
-		svc.FileRestrictions = admit.FileRestrictions(snap, &spec, nil, nil)
+		svc.FileRestrictions = admit.FileRestrictions(snap, &spec, nil, isPartOfRelease(r), nil)
 		svc.WaitsForData = replicadata.WaitsByDefault(snap, svc)
 		svc.CountInFile = countInFile && snap.CheckFeature(cluster.FeatureCountInFile) == nil
 		jobs.StartRun(svc)
@@ -247,7 +247,8 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 			if err := specs.CheckFurtherReplicas(snap, resolved, svc, asksIfEmpty(r.Context(), c)); err != nil {
 				return nil, err
 			}
-			next.FileRestrictions = admit.FileRestrictions(snap, &spec, svc, r.Header.Values(api.HeaderRestrict))
+			explicit := r.Header.Values(api.HeaderRestrict)
+			next.FileRestrictions = admit.FileRestrictions(snap, &spec, svc, isPartOfRelease(r), explicit)
 			err = specs.Update(&next, resolved, version, creds)
 			specs.Redeploy(snap, &next, svc, time.Now())
 		}

@@ -206,3 +206,54 @@ func TestEveryRollbackKeepsTheNewestLogin(t *testing.T) {
 		}
 	}
 }
+
+func TestAServiceOnANodesBridgeStaysClosed(t *testing.T) {
+	for kind, closure := range closures {
+		admin, _ := withLogins(t)
+		write := func(closes bool, header ...string) {
+			spec := openSite(t, "shop_web", "", 1)
+			if spec.TaskTemplate.Networks = nil; closes {
+				closure(&spec)
+			}
+			admin.write(admin.updatePath("shop_web"), spec, header...)
+		}
+		write(true)
+		if admin.release(func(header ...string) { write(false, header...) }); !admin.isClosed("shop_web") {
+			t.Errorf("%s: a release has opened it", kind)
+		}
+		if write(false); admin.isClosed("shop_web") {
+			t.Errorf("%s: a flag does not open it", kind)
+		}
+	}
+}
+
+func TestAnUnchangedFileDoesNotWidenAnAllowlist(t *testing.T) {
+	admin, _ := withLogins(t)
+	const wide, narrow, other = "192.0.2.0/24", "192.0.2.1", "198.51.100.0/24"
+	for i, step := range []struct{ network, value, want string }{ // a file has the network's name
+		{"shop_default", wide, wide}, {"shopnet", narrow, narrow}, {"shopnet", narrow, narrow},
+		{"shop_default", wide, narrow}, {"shop_default", wide, narrow},
+		{"shop_default", other, other}, {"shop_default", wide, wide},
+		{"shopnet", "0.0.0.0/0", "0.0.0.0/0"}, {"shop_default", wide, wide},
+	} {
+		spec := openSite(t, "shop_web", step.network, i)
+		spec.Labels[allow] = step.value
+		admin.write(admin.updatePath("shop_web"), spec)
+		if got := admin.control.snapshot().ServiceNamed("shop_web").Spec.Labels[allow]; got != step.want {
+			t.Errorf("step %d: %s, want %s", i, got, step.want)
+		}
+	}
+}
+
+func TestAFurtherPortGetsNoHostAddress(t *testing.T) {
+	admin, _ := withLogins(t)
+	spec := openSite(t, "shop_web", "shopnet", 1)
+	closures["address"](&spec)
+	admin.write(admin.updatePath("shop_web"), spec)
+	spec.TaskTemplate.Networks[0].Target = "shop_default"
+	spec.EndpointSpec.Ports = append(spec.EndpointSpec.Ports, swarm.PortConfig{PublishedPort: 9090, TargetPort: 80})
+	admin.release(func(header ...string) { admin.write(admin.updatePath("shop_web"), spec, header...) })
+	if ports := admin.control.snapshot().ServiceNamed("shop_web").Spec.EndpointSpec.Ports; ports[1].Protocol != "tcp" {
+		t.Errorf("the ports are %+v", ports)
+	}
+}

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
-
 	"github.com/docker/docker/api/types/network"
 )
 

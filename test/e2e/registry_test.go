@@ -17,10 +17,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"golang.org/x/crypto/bcrypt"
-
 	"github.com/docker/docker/api/types/swarm"
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
+	"golang.org/x/crypto/bcrypt"
 )
 
 // All nodes get images from registries that require a login. One registry (Debian's) wants the password with every

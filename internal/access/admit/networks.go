@@ -3,7 +3,6 @@ package admit
 import (
 	"cmp"
 	"fmt"
-	"github.com/miniswarm/miniswarm/internal/https/restriction"
 	"reflect"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/https/restriction"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 

@@ -2,12 +2,12 @@ package specs
 
 import (
 	"fmt"
-	"github.com/miniswarm/miniswarm/internal/https/restriction"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/https/restriction"
 )
 
 // WidenedPorts returns a warning for each port that an update opens beyond its host address.

@@ -10,12 +10,11 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/docker/cli/cli/streams"
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/internal/settings"
-
-	"github.com/docker/cli/cli/streams"
-	"github.com/docker/docker/client"
 )
 
 // Waiter waits for the services of one command.

@@ -24,7 +24,7 @@ func KeepHostAddresses(
 ) (kept []swarm.PortConfig) {
 	var ports []swarm.PortConfig
 	for _, p := range Ports(spec) {
-		replaced := replacedBy(p, own, ofStack)
+		replaced := replacedBy(p, own, ofStack, Ports(spec))
 		allows := func(q swarm.PortConfig) bool { return cluster.CoversAddresses(q, p) || mayOpen != nil && mayOpen(p, q) }
 		if len(replaced) == 0 || cluster.HostAddress(p).IsLoopback() || slices.ContainsFunc(replaced, allows) {
 			ports = append(ports, p)
@@ -44,15 +44,16 @@ func KeepHostAddresses(
 }
 
 // replacedBy returns the present ports whose place p takes: the service's own with its published number, or else with
-// its target, or else those of the stack that would collide with it.
-func replacedBy(p swarm.PortConfig, own, ofStack []swarm.PortConfig) []swarm.PortConfig {
+// its target unless they are still wanted, or else those of the stack that would collide with it.
+func replacedBy(p swarm.PortConfig, own, ofStack, wanted []swarm.PortConfig) []swarm.PortConfig {
 	var sameNumber, sameTarget []swarm.PortConfig
 	for _, q := range own {
+		isLike := func(w swarm.PortConfig) bool { return w.PublishedPort == q.PublishedPort && w.Protocol == q.Protocol }
 		switch {
 		case cluster.Transport(q) != cluster.Transport(p):
 		case q.PublishedPort == p.PublishedPort && p.PublishedPort != 0:
 			sameNumber = append(sameNumber, q)
-		case q.TargetPort == p.TargetPort:
+		case q.TargetPort == p.TargetPort && !slices.ContainsFunc(wanted, isLike):
 			sameTarget = append(sameTarget, q)
 		}
 	}

@@ -7,12 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/base/filekind"
-
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/filekind"
 )
 
 // This file decides which edits reach a volume, and warns when file changes are not deployed. A seed is the uploaded

@@ -194,5 +194,3 @@ func shortImage(image, old string) string {
 	_, hex, _ := strings.Cut(digest, ":")
 	return short + "@" + hex[:min(len(hex), 12)]
 }
-
-// sameRegistry reports whether two services' images can use the same registry credentials.

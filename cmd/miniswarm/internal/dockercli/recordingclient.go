@@ -9,8 +9,6 @@ import (
 	"io"
 	"sync"
 
-	"github.com/miniswarm/miniswarm/internal/settings"
-
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/streams"
 	"github.com/docker/docker/api/types/network"
@@ -20,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/client/converge"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // recordingCLI is the environment of Docker's commands. Its client records what they write.
