@@ -87,7 +87,7 @@ func TestFailureIsPrintedOnce(t *testing.T) {
 		}), time.Hour, []string{"boom"}, "start-first"},
 		"on an old node": {edited(paused, func(_ *swarm.Service, t *swarm.Task) {
 			t.Status.Err = "task: non-zero exit (0): dockerexec: unhealthy container"
-		}), time.Hour, []string{"unhealthy", "start_period"}, "exit ("},
+		}), time.Hour, []string{"unhealthy", "start-period"}, "exit ("},
 		"not ready": {withError(paused, 0, statuscode.ReadyTimeout.Text("5m", "closed")), time.Hour,
 			[]string{"timeout off web", "restore the setting"}, "repeat"},
 		"stopped by its rollback": {edited(paused, func(svc *swarm.Service, t *swarm.Task) {

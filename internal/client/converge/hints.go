@@ -27,9 +27,9 @@ var taskHints = []struct {
 	code *statuscode.Code
 	hint string
 }{
-	// These come first, because the error has the check's output, which may be any text.
-	{statuscode.HealthOverdue, "If it is just slow to start, raise miniswarm.update.ready-timeout in deploy.labels."},
-	{statuscode.Unhealthy, "If it is just slow to start, raise healthcheck.start_period or --health-start-period."},
+	// It comes first, because the error has the check's output, which may be any text.
+	{statuscode.Unhealthy, "If it is just slow to start, raise --health-start-period, or in a stack the label " +
+		"miniswarm.update.ready-timeout under deploy."},
 	{statuscode.PullRefused, "Check the image's name. For a private image, run 'docker login', then add " +
 		"--with-registry-auth.\n" + advice.PushImage},
 	{statuscode.NoBindSource, "The path must exist on every node; a named volume needs no path."},
