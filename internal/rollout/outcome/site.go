@@ -112,7 +112,8 @@ func (r *siteRun) add(p Probe) (decided bool) {
 	r.badInARow++
 	// Otherwise a site that fails most requests would have a lucky run in the end.
 	r.needed, r.passed = min(r.needed+len(r.passed), 2*passingProbes), nil
-	if !MayBeStarting(p.Status) {
+	isStarting := MayBeStarting(p.Status) || r.New && p.Status == NoResponse // Java servers listen long before they serve
+	if !isStarting {
 		r.errorsSince = cmp.Or(r.errorsSince, p.Time)
 	}
 	switch age := p.Time.Sub(began); {
@@ -121,7 +122,7 @@ func (r *siteRun) add(p Probe) (decided bool) {
 	case !p.Time.Before(r.Deadline()):
 		return true
 	case r.New: // it often listens before its database is initialized
-		return r.Required && !MayBeStarting(p.Status) && p.Time.Sub(r.errorsSince) >= newSiteTimeout
+		return r.Required && !isStarting && p.Time.Sub(r.errorsSince) >= newSiteTimeout
 	case MayBeStarting(p.Status): // but not if it mostly works, as with nginx's rate limit
 		return age >= BadResponseTimeout && !r.isMostlyBad()
 	case p.Status == NoResponse:

@@ -91,6 +91,22 @@ func TestEvaluateSite(t *testing.T) {
 }
 
 // Probes are samples, so the promise is a rate: at most one wrong result in 500.
+func TestAFirstSiteMayHangUntilTheReadyTimeout(t *testing.T) {
+	for hangs, want := range map[time.Duration]State{4 * time.Minute: Succeeded, time.Hour: Failed} {
+		site, began := Site{New: true, Required: true, Timeout: 5 * time.Minute}, time.Unix(0, 0)
+		for age := time.Duration(0); age < 6*time.Minute; age += ProbeTimeout {
+			probe := Probe{Time: began.Add(age), Status: 200}
+			if age < hangs {
+				probe.Status = NoResponse
+			}
+			site.Probes = append(site.Probes, probe)
+		}
+		if got := EvaluateSite(site); got.State != want {
+			t.Errorf("a hang of %s: %+v", hangs, got)
+		}
+	}
+}
+
 func TestASiteFailsIfMostRequestsDo(t *testing.T) {
 	seed, runs := testseed.First(t), 5000
 	if seed != 0 {
