@@ -587,7 +587,8 @@ func TestHelloDescribesTheNode(t *testing.T) {
 		}
 		w.engine.Return()
 		time.Sleep(time.Second)
-		if h := m.heard().hellos; len(h) != 4 || h[3].EngineGone {
+		// The describer and the check of the engine's presence notice its return in either order.
+		if h := m.heard().hellos; len(h) < 4 || len(h) > 5 || h[len(h)-1].EngineGone {
 			t.Errorf("when the engine is back: %+v", h[3:])
 		}
 	})
