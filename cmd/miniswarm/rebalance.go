@@ -24,6 +24,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 // This file has the command for rebalancing, which redistributes replicas evenly across nodes.
@@ -133,10 +134,11 @@ func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves
 		}
 		moves = slices.DeleteFunc(moves, func(m api.ReplicaMove) bool {
 			old, next := byID[m.TaskID], movedTask(m, tasks)
+			hasFailed := outcome.HasFailed(next) && next.CreatedAt.After(old.CreatedAt)
 			switch isReplaced := old.DesiredState != swarm.TaskStateRunning; {
 			case isReplaced && next.DesiredState == swarm.TaskStateRunning && next.Status.State == swarm.TaskStateRunning:
 				fmt.Fprintf(out, "%s moved from %s to %s\n", m.Replica, m.From, m.To)
-			case isReplaced && next.Status.State == swarm.TaskStateFailed && next.CreatedAt.After(old.CreatedAt):
+			case isReplaced && hasFailed:
 				failures = append(failures, fmt.Errorf("%s was stopped on %s, and has failed on %s: %s; "+
 					"'miniswarm task ls' shows its restarts", m.Replica, m.From, m.To, next.Status.Err))
 			case isReplaced && (next.DesiredState == swarm.TaskStateReady || next.DesiredState == swarm.TaskStateRunning):

@@ -3,14 +3,17 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -82,5 +85,36 @@ func TestRebalanceOnlySkips(t *testing.T) {
 		if code, out, errs := callAt(t, host, strings.Fields("rebalance "+args)...); code != 0 || out != want {
 			t.Errorf("%q: code %d, %q, %q", args, code, out, errs)
 		}
+	}
+}
+
+// fixedTasks is a daemon whose tasks do not change.
+type fixedTasks struct {
+	client.APIClient
+	tasks []swarm.Task
+}
+
+func (f fixedTasks) TaskList(context.Context, swarm.TaskListOptions) ([]swarm.Task, error) {
+	return f.tasks, nil
+}
+
+func TestAMoveFailsWithItsNewTask(t *testing.T) {
+	for state, fails := range map[swarm.TaskState]bool{
+		swarm.TaskStateRunning: false, swarm.TaskStateFailed: true, swarm.TaskStateRejected: true,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			old := swarm.Task{ID: "old", ServiceID: "s", Slot: 1, DesiredState: swarm.TaskStateShutdown}
+			next := swarm.Task{ID: "next", ServiceID: "s", Slot: 1, DesiredState: swarm.TaskStateRunning}
+			next.CreatedAt, next.Status.State = time.Now(), state
+			next.Labels = map[string]string{cluster.LabelMovedTo: "b"}
+			if fails {
+				next.DesiredState = swarm.TaskStateShutdown
+			}
+			moves := []api.ReplicaMove{{Replica: "web.1", ServiceID: "s", TaskID: old.ID}}
+			err := waitForMoves(t.Context(), io.Discard, fixedTasks{tasks: []swarm.Task{old, next}}, moves)
+			if (err != nil) != fails {
+				t.Errorf("the new task is %s: %v", state, err)
+			}
+		})
 	}
 }
