@@ -69,6 +69,7 @@ func adaptNode(rc *recordingCLI, cmd *cobra.Command) {
 			confirmRoleChange(rc, sub)
 		case "update":
 			addSettingFlags(sub, settings.Node)
+			awaitPromotion(rc, sub)
 			addDrainWait(rc, sub)
 		case "ls":
 			addNodeNotes(rc, sub)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
+	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
@@ -19,6 +20,18 @@ const (
 	promotionTimeout = 20 * time.Second
 	promotionPoll    = 200 * time.Millisecond
 )
+
+// awaitPromotion makes "node update --role manager" wait as "node promote" does.
+func awaitPromotion(rc *recordingCLI, update *cobra.Command) {
+	run := update.RunE
+	update.RunE = func(cmd *cobra.Command, args []string) error {
+		role := cmd.Flags().Lookup("role").Value.String()
+		if err := run(cmd, args); err != nil || role != string(swarm.NodeRoleManager) || rc.recorder().plan != nil {
+			return err
+		}
+		return awaitVotes(cmd.Context(), rc.recorder().APIClient, args)
+	}
+}
 
 // awaitVotes waits until promoted nodes can vote, and returns an error for each that cannot.
 func awaitVotes(ctx context.Context, cl client.APIClient, ids []string) error {
