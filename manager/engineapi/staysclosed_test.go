@@ -8,8 +8,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -255,5 +257,36 @@ func TestAFurtherPortGetsNoHostAddress(t *testing.T) {
 	admin.release(func(header ...string) { admin.write(admin.updatePath("shop_web"), spec, header...) })
 	if ports := admin.control.snapshot().ServiceNamed("shop_web").Spec.EndpointSpec.Ports; ports[1].Protocol != "tcp" {
 		t.Errorf("the ports are %+v", ports)
+	}
+}
+
+func TestWhatARollbackBringsBackIsStillClosed(t *testing.T) {
+	for kind, closure := range closures {
+		for _, prunes := range []bool{false, true} {
+			admin, _ := withLogins(t)
+			write := func(spec swarm.ServiceSpec, header ...string) {
+				admin.write(admin.updatePath("shop_web"), spec, header...)
+			}
+			admin.release(func(header ...string) { write(openSite(t, "shop_web", "shop_default", 1), header...) })
+			open := outcome.NewestRelease(admin.control.snapshot(), "shop").Number
+			byFlag := openSite(t, "shop_web", "shopnet", 1)
+			closure(&byFlag)
+			write(byFlag)
+			admin.release(func(header ...string) {
+				hidden := openSite(t, "shop_web", "shop_default", 2)
+				hidden.EndpointSpec = nil
+				if delete(hidden.Labels, cluster.LabelDomain); prunes {
+					must[any](admin, http.StatusOK, "DELETE", "/services/shop_web", nil)
+					hidden.Name = "shop_other"
+					admin.write("/services/create", hidden, header...)
+				} else {
+					write(hidden, header...)
+				}
+			})
+			must[any](admin, http.StatusOK, "POST", api.RollBackStack.Path("shop"), api.RollbackRequest{To: open})
+			if !admin.isClosed("shop_web") {
+				t.Errorf("%s, pruned %t: it is open again", kind, prunes)
+			}
+		}
 	}
 }

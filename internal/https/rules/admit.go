@@ -60,6 +60,9 @@ func Warnings(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]str
 	}
 	if cluster.HasGuardedDomain(spec.Labels) && spec.EndpointSpec != nil {
 		for _, p := range spec.EndpointSpec.Ports {
+			if cluster.HostAddress(p).IsLoopback() {
+				continue
+			}
 			warn("service %s also publishes its port %d, which its domain rules do not protect: "+
 				"remove the published port, unless it is meant to be open", spec.Name, p.TargetPort)
 		}

@@ -79,7 +79,8 @@ func Flag(label string) string {
 func Kept(service string, restrictions []string, why string) (notes []string) {
 	for _, label := range restrictions {
 		notes = append(notes, fmt.Sprintf("service %s keeps the access restriction %s, because %s; "+
-			"an administrator can change that with 'miniswarm service update %[2]s VALUE %[1]s'",
+			"an administrator can change that with 'miniswarm service update %[2]s VALUE %[1]s', and remove it with an "+
+			"empty value",
 			service, Flag(label), why))
 	}
 	return notes

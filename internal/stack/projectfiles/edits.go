@@ -192,6 +192,10 @@ func (p *Plan) notDeployed(d decision) string {
 		return mayBeEdited + "it cannot be sent: " + d.local.Err.Error()
 	}
 	name := p.volumeOf(d)
+	if files := p.checks[name].Authored; len(files) > 0 && p.heldBack[name] == "" {
+		return fmt.Sprintf("has changes that are NOT deployed (%s), because a task has changed these files too: merge "+
+			"both versions in your directory, and copy the result with 'miniswarm service cp'", FileList(files))
+	}
 	if files := p.checks[name].Withheld; len(files) > 0 && p.heldBack[name] == "" {
 		return fmt.Sprintf("has changes that are NOT deployed (%s): tasks have written to volume %s, so no file is "+
 			"deleted and no data is copied; use 'miniswarm service exec' or 'miniswarm service cp'",

@@ -27,7 +27,11 @@ func (b *rollback) keepRestrictions(spec *swarm.ServiceSpec) error {
 			return d.SameRoute(now) || owners[domain.Route(d)] == nil && domain.Covers(now, d)
 		})
 	}
-	then, earlier := *spec, spec.Labels
+	then, later := *spec, b.laterVersions(spec.Name)
+	if b.snap.ServiceNamed(spec.Name) == nil && len(later) > 0 { // it was pruned
+		spec.Labels, _ = settings.RestrictionsAfterRollback(spec.Labels, later[0].Labels)
+	}
+	earlier := spec.Labels
 	for _, label := range domain.Restrictions {
 		var from *cluster.Service
 		for _, svc := range b.services {
@@ -57,10 +61,28 @@ func (b *rollback) keepRestrictions(spec *swarm.ServiceSpec) error {
 		}
 		ofStack = append(ofStack, restriction.Ports(&svc.Spec)...)
 	}
+	for _, version := range later { // a port that is unpublished by now returns as it was last
+		known := own
+		for _, p := range restriction.Ports(version) {
+			if !slices.ContainsFunc(known, func(q swarm.PortConfig) bool { return q.TargetPort == p.TargetPort }) {
+				own = append(slices.Clip(own), p)
+			}
+		}
+	}
 	restriction.KeepHostAddresses(spec, own, ofStack, nil)
 	for _, note := range rules.KeptByRollback(*spec, then) {
 		b.keepsRestrictions = true
 		b.notef("The %s.", note)
 	}
 	return nil
+}
+
+// laterVersions returns the specs that a service has had after the release to restore, the newest first.
+func (b *rollback) laterVersions(name string) (later []*swarm.ServiceSpec) {
+	for _, r := range slices.Backward(b.history[indexOf(b.history, b.to.ID)+1:]) {
+		if spec := specNamed(r.Services, name); spec != nil {
+			later = append(later, spec)
+		}
+	}
+	return later
 }

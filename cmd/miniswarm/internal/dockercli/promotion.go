@@ -59,7 +59,8 @@ func checkVote(ctx context.Context, cl client.APIClient, id string) error {
 	case n.ManagerStatus != nil && n.ManagerStatus.Reachability == swarm.ReachabilityReachable:
 		return nil
 	case n.Status.State != swarm.NodeStateReady:
-		return fmt.Errorf("node %s is %s, so it cannot vote; it becomes a manager when it returns", name, n.Status.State)
+		return fmt.Errorf("node %s is %s, so it cannot vote; it becomes a manager when it returns, "+
+			"unless you run 'miniswarm node demote %[1]s'", name, n.Status.State)
 	}
 	addr := net.JoinHostPort(n.Status.Addr, "2377")
 	if n.ManagerStatus != nil {
