@@ -88,7 +88,8 @@ func TestExitsThatFailNoRelease(t *testing.T) {
 		after := web(1, "depends_on: {migrate: {condition: service_completed_successfully}}")
 		const worker = `worker: {command: work 1h, restart: always, stop_grace_period: 1s, `
 		c.printed(t, deploy(t, "app", migrate("6s"), after, worker+`image: "WITNESS:1"}`)...)
-		c.failure(t, deploy(t, "app", migrate("7s"), after, worker+check+", deploy: {labels: [miniswarm.update.ready-timeout=10s]}}"),
+		const brief = ", deploy: {labels: [miniswarm.update.ready-timeout=10s]}}"
+		c.failure(t, deploy(t, "app", migrate("7s"), after, worker+check+brief),
 			"service app_worker", "the image's HEALTHCHECK", "healthcheck.disable")
 		expectNone(t, c.printed(t, "service", "ps", "app_migrate"), "Failed")
 	})

@@ -34,7 +34,8 @@ func TestLocalPushedAndRegistryImages(t *testing.T) {
 	c.exits(t, 1, deploy, append(ways, "compose.yml:1: services.web.image")...)
 	c.exits(t, 1, "service update --dry-run web --image "+name, ways...)
 	c.exits(t, 1, "service create --name other "+name, ways...)
-	own := regexp.MustCompile(`miniswarm\.internal/\S+`).FindString(c.exits(t, 1, "service update web --image "+name, ways...))
+	refusal := c.exits(t, 1, "service update web --image "+name, ways...)
+	own := regexp.MustCompile(`miniswarm\.internal/\S+`).FindString(refusal)
 	c.exits(t, 0, "service scale web=1")
 	c.exits(t, 0, "service update web --image "+own)
 
