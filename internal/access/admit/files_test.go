@@ -44,3 +44,18 @@ func TestNoRestrictionIsRecordedBesideAnOlderManager(t *testing.T) {
 		}
 	}
 }
+
+func TestAFlagTakesARestrictionFromItsFile(t *testing.T) {
+	old := siteFromFile("shop", "web", "192.0.2.1")
+	old.FileRestrictions = FileRestrictions(snapshotOf(), &old.Spec, nil, true, nil)
+	if len(old.FileRestrictions) != 1 {
+		t.Fatalf("the file's restrictions are %q", old.FileRestrictions)
+	}
+	edited := old.Spec
+	edited.TaskTemplate.Networks = nil
+	for flag, want := range map[string]int{settings.DomainAllow.Label: 0, settings.DomainPassword.Label: 1} {
+		if got := FileRestrictions(snapshotOf(), &edited, old, false, []string{flag}); len(got) != want {
+			t.Errorf("after the flag for %s: %q", flag, got)
+		}
+	}
+}
