@@ -48,7 +48,7 @@ var chaosBugs = []struct {
 		bug: edit{"ingress/deadpeers.go", "return (kept || in.Leaderless) && silence >= in.DownAfter", "return true"},
 	}, {
 		name: "a release resets the flags", check: checkClosed, script: "release prime",
-		bug: edit{"internal/access/admit/files.go", "if !isFromFile(snap, spec) {", "if true {"},
+		bug: edit{"internal/access/admit/files.go", "if !isFromFile(snap, spec, isRelease) {", "if true {"},
 	},
 }
 

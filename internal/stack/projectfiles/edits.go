@@ -115,7 +115,8 @@ func combinedCheck(volume string, nodes []api.NodeSources) (sum api.EditCheck) {
 		if check.SameAs != sum.SameAs || check.Obstacle != "" {
 			sum.SameAs = ""
 		}
-		sum.Written, sum.Authored = sum.Written || check.Written, append(sum.Authored, check.Authored...)
+		sum.Written = sum.Written || check.Written
+		sum.Authored = slices.Compact(slices.Sorted(slices.Values(append(sum.Authored, check.Authored...))))
 		for _, file := range check.Withheld {
 			if !slices.Contains(sum.Withheld, file) {
 				sum.Withheld = append(sum.Withheld, file)

@@ -30,7 +30,7 @@ func TestEditOfADirectory(t *testing.T) {
 			"seeded:v1 | seeded:v1", "is volume"},
 		{func(w *world) { w.changed = "vm2" }, both, "seeded:v1 | seeded:v1", "NOT deployed: volume s_html-"},
 		{func(w *world) { w.changed, w.authored = "vm2", []string{"a.py"} }, both, "refused", "NOT deployed: volume"},
-		{func(w *world) { w.authored = []string{"a.conf"} }, both, "refused", "NOT deployed (a.conf)"},
+		{func(w *world) { w.authored = []string{"a.conf"} }, both, "refused", "NOT deployed (a.conf), because a task has changed"},
 		{func(w *world) { w.changed, w.deployed = "vm2", nil }, both, "seeded:v2 | seeded:v2", "NOT deployed: volume"},
 		{func(w *world) { w.unreachable = "all" }, both, "seeded:v1 | seeded:v1", "NOT deployed: vm2 has volume"},
 		{func(w *world) { w.old = "vm1" }, both, "seeded:v1 | seeded:v1", "NOT deployed: vm1 does not report"},
