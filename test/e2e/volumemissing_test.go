@@ -22,7 +22,9 @@ func TestAMissingVolumeComesBackFromItsCopy(t *testing.T) {
 	prune := func() {
 		t.Helper()
 		eventually(t, "the volume is deleted", stepTimeout, func() error {
-			c.docker(t, "vm2", "container", "prune", "-f")
+			if _, err := c.tryDocker(t, "vm2", "container", "prune", "-f"); err != nil {
+				return err // the engine fails if the agent removes a container meanwhile
+			}
 			_, err := c.tryDocker(t, "vm2", "volume", "rm", "lost")
 			return err
 		})
