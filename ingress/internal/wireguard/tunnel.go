@@ -160,7 +160,8 @@ func (t *Tunnel) rememberEndpoints() (changed bool) {
 		t.state.Endpoints = map[string]netip.AddrPort{}
 	}
 	for id, p := range t.peers {
-		if (p.indirect || p.exposed || id == t.relay) && p.responds && t.state.Endpoints[id] != p.endpoint {
+		needsTunnel := p.indirect || p.exposed || id == t.relay
+		if needsTunnel && p.responds && t.state.Endpoints[id] != p.endpoint {
 			t.state.Endpoints[id], t.unsaved, changed = p.endpoint, true, true
 		}
 	}
