@@ -24,6 +24,9 @@ const HeaderUnchanged = "Miniswarm-Unchanged"
 // sends the whole spec, so the leader could not otherwise tell that from a value that is only repeated or omitted.
 const HeaderRestrict = "Miniswarm-Restrict"
 
+// HeaderStoredSpec marks an update in a release whose spec is an edit of the stored one, and not the file's.
+const HeaderStoredSpec = "Miniswarm-Stored-Spec"
+
 // GrantRequest creates a grant: the permissions of a deploy key or read-only key. The leader chooses its ID and time.
 type GrantRequest struct {
 	Grant cluster.Grant

@@ -191,6 +191,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		return apierror.BadRequest("invalid registryAuthFrom '%s'", creds.From)
 	}
 	asked := settings.Replicas(&spec)
+	isFromFile := isPartOfRelease(r) && r.Header.Get(api.HeaderStoredSpec) == ""
 	countInFile := isPartOfRelease(r) && specs.KeepCount(&spec, serviceBeforeUpdate(c, r.PathValue("id")))
 	if err := specs.Normalize(&spec, apiversion.Of(r)); err != nil {
 		return err
@@ -219,7 +220,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 			return nil, err
 		}
 		allowed := spec
-		restrictionNotes, err := admittedSpec(r, snap, &allowed, svc, isPartOfRelease(r))
+		restrictionNotes, err := admittedSpec(r, snap, &allowed, svc, isFromFile)
 		if err != nil {
 			return nil, err
 		}
@@ -248,7 +249,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 				return nil, err
 			}
 			explicit := r.Header.Values(api.HeaderRestrict)
-			next.FileRestrictions = admit.FileRestrictions(snap, &spec, svc, isPartOfRelease(r), explicit)
+			next.FileRestrictions = admit.FileRestrictions(snap, &spec, svc, isFromFile, explicit)
 			err = specs.Update(&next, resolved, version, creds)
 			specs.Redeploy(snap, &next, svc, time.Now())
 		}

@@ -220,7 +220,11 @@ func TestAServiceOnANodesBridgeStaysClosed(t *testing.T) {
 			admin.write(admin.updatePath("shop_web"), spec, header...)
 		}
 		write(true)
-		if admin.release(func(header ...string) { write(false, header...) }); !admin.isClosed("shop_web") {
+		admin.release(func(header ...string) {
+			write(true, append(header, api.HeaderStoredSpec, "true")...) // it frees a port first
+			write(false, header...)
+		})
+		if !admin.isClosed("shop_web") {
 			t.Errorf("%s: a release has opened it", kind)
 		}
 		if write(false); admin.isClosed("shop_web") {

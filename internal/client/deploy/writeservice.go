@@ -11,8 +11,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/client/converge"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/image/imagepin"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
@@ -32,6 +34,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 			what = "domains or ports that another service needs"
 		}
 		done.Headline = "Updating service " + spec.Name + " first, to free " + what
+		ctx = daemonclient.WithHeader(ctx, api.HeaderStoredSpec, "true")
 		return done, d.updateService(ctx, old.ID, spec, swarm.ServiceUpdateOptions{})
 	}
 	d.setIDs(c)
