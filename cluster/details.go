@@ -38,6 +38,8 @@ const (
 	CauseExited        Cause = "exited"         // the command of a one-off task has run, and its exit code is not 0
 	CauseNodeMemory    Cause = "node-memory"    // the kernel has killed it because its node ran out of memory
 	CauseInitFinished  Cause = "init-finished"  // it has done its work and stays stopped, see [LabelMaybeInit]
+	CauseKilled        Cause = "killed"         // it ignored its stop signal, and was killed after its grace period
+	CauseWorkCut       Cause = "work-cut"       // it was shut down before its requests or its signal handler had finished
 )
 
 // StatusDetails belong to one status of a task, and are replaced with it. They are immutable.

@@ -37,7 +37,7 @@ func TestNoNewCodeReadsSentences(t *testing.T) {
 			continue
 		}
 		for _, m := range use.FindAllStringSubmatch(read(t, file), -1) {
-			if m[2] != "" || m[1] == "Code" {
+			if isType := m[1] == "Code" || m[1] == "Stop"; m[2] != "" || isType {
 				continue
 			}
 			if found++; !slices.Contains(strings.Fields(sentenceReaders[filepath.Dir(file)]), m[1]) {
