@@ -19,15 +19,15 @@ type Stop struct {
 	Limit time.Duration
 }
 
-// StopIn reads a task's [Stop] for commands: Docker's API has only the texts. Managers ask [CauseOf].
+// StopIn reads a task's [Stop] for commands: Docker's API has only the message. Managers ask [CauseOf].
 func StopIn(st swarm.TaskStatus) (s Stop) {
 	var limit string
 	switch st.State {
 	case swarm.TaskStateRunning:
 		s.AwaitsExit, limit = Stopping.In(st.Message), Stopping.Object(st.Message)
 	case swarm.TaskStateShutdown:
-		s.Killed, s.CutWork = Killed.In(st.Err), First(st.Err, HandlerCut, ConnectionsCut, RequestsCut) != nil
-		limit = cmp.Or(Killed.Object(st.Err), RequestsCut.Object(st.Err))
+		s.Killed, s.CutWork = Killed.In(st.Message), First(st.Message, HandlerCut, RequestsCut) != nil
+		limit = cmp.Or(Killed.Object(st.Message), RequestsCut.Object(st.Message))
 	}
 	s.Limit, _ = time.ParseDuration(limit) // 0 without one
 	return s

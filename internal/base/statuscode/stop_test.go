@@ -11,22 +11,22 @@ func TestStopIn(t *testing.T) {
 	const running, shutdown = swarm.TaskStateRunning, swarm.TaskStateShutdown
 	const short, long = 10 * time.Second, 2 * time.Minute
 	for _, tt := range []struct {
-		state        swarm.TaskState
-		message, err string
-		want         Stop
+		state   swarm.TaskState
+		message string
+		want    Stop
 	}{
-		{running, "started", "", Stop{}},
-		{running, Stopping.Text(long), "", Stop{AwaitsExit: true, Limit: long}},
-		{shutdown, "shutdown", "", Stop{}},
-		{shutdown, "shutdown", Killed.Text(short), Stop{Killed: true, Limit: short}},
-		{shutdown, "shutdown", Killed.Text(long) + " " + HandlerCut.Text(), Stop{Killed: true, CutWork: true, Limit: long}},
-		{shutdown, "shutdown", RequestsCut.Text(long), Stop{CutWork: true, Limit: long}},
-		{shutdown, "shutdown", RequestsCut.Text(long) + "; " + Killed.Text(short),
+		{running, "started", Stop{}},
+		{running, Stopping.Text(long), Stop{AwaitsExit: true, Limit: long}},
+		{shutdown, "shutdown", Stop{}},
+		{shutdown, Killed.Text(short), Stop{Killed: true, Limit: short}},
+		{shutdown, Killed.Text(long) + " " + HandlerCut.Text(), Stop{Killed: true, CutWork: true, Limit: long}},
+		{shutdown, RequestsCut.Text(long), Stop{CutWork: true, Limit: long}},
+		{shutdown, RequestsCut.Text(long) + "; " + Killed.Text(short),
 			Stop{Killed: true, CutWork: true, Limit: short}},
-		{swarm.TaskStateOrphaned, Stopping.Text(long), "", Stop{}},
+		{swarm.TaskStateOrphaned, Stopping.Text(long), Stop{}},
 	} {
-		if got := StopIn(swarm.TaskStatus{State: tt.state, Message: tt.message, Err: tt.err}); got != tt.want {
-			t.Errorf("%s, %q, %q: got %+v, want %+v", tt.state, tt.message, tt.err, got, tt.want)
+		if got := StopIn(swarm.TaskStatus{State: tt.state, Message: tt.message}); got != tt.want {
+			t.Errorf("%s, %q: got %+v, want %+v", tt.state, tt.message, got, tt.want)
 		}
 	}
 }

@@ -85,12 +85,12 @@ var (
 // Stopping is the message of a running task whose process has got its stop signal, and has not exited at once.
 var Stopping = code("stopping: its process has up to %s to exit", `^stopping: its process has up to (\S+) to exit`)
 
-// Errors of tasks that were shut down by force. HandlerCut and ConnectionsCut follow Killed.
+// Messages of tasks that were shut down by force. They are not errors, which would be taken for the reason of a failure.
+// HandlerCut follows Killed.
 var (
-	Killed         = code("killed after its grace period of %s", `killed after its grace period of ([\w.]+)`)
-	HandlerCut     = code("while it handled the stop signal", `while it handled the stop signal`)
-	ConnectionsCut = code("with open connections at a published port", `with open connections at a published port`)
-	RequestsCut    = code("stopped with requests still open after %s", `stopped with requests still open after ([\w.]+)`)
+	Killed      = code("killed after its grace period of %s", `killed after its grace period of ([\w.]+)`)
+	HandlerCut  = code("while it handled the stop signal", `while it handled the stop signal`)
+	RequestsCut = code("stopped with requests still open after %s", `stopped with requests still open after ([\w.]+)`)
 )
 
 // Parts of errors that are written elsewhere: by engines, by registries, or with protocol.UnhealthyText.

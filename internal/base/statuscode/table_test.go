@@ -26,7 +26,7 @@ var all = map[*Code][]any{
 	ErrorRateExceeded: {"all fail"}, ErrorRateFine: nil, ErrorRateShared: nil, ErrorRateUnjudged: nil,
 	ErrorRateAlone: nil, NotHealthyYet: {"why"}, HealthOverdue: {"why"}, PullFailed: nil,
 	WaitsForPath: {"vm1", "/a", "down"}, NoMemory: {"1 node"}, Unmeasured: nil,
-	Stopping: {"10s"}, Killed: {"10s"}, HandlerCut: nil, ConnectionsCut: nil, RequestsCut: {"2m0s"},
+	Stopping: {"10s"}, Killed: {"10s"}, HandlerCut: nil, RequestsCut: {"2m0s"},
 }
 
 func TestTextsHaveTheirCodes(t *testing.T) {
