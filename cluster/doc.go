@@ -18,7 +18,7 @@
 //   - desired state: the state that managers want a task to reach. State: the state that was observed. Both only move
 //     forward, except that a stop is canceled if an unreachable node returns before the replacement is ready.
 //   - spec version: the version of the service's spec that a task was created from. Tasks with the same spec version
-//     share one template.
+//     share one template. A [ServiceVersion] joins the spec versions whose tasks run the same.
 //   - ingress: the network that connects the published ports of every node with the tasks on all nodes.
 //   - attachment: the address of a node or a task on a network.
 //   - volume: a directory on one node that outlives tasks. Volumes of one name on two nodes have different data.

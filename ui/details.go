@@ -35,6 +35,8 @@ type taskRow struct {
 	// Observed is the state that the task's node has reported, and Desired the one that the leader has set.
 	Observed swarm.TaskState `json:"observed"`
 	Desired  swarm.TaskState `json:"desired"`
+	// Version is set in the details of a service that runs several.
+	Version string `json:"version,omitempty"`
 }
 
 type taskDetails struct {

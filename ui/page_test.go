@@ -69,6 +69,8 @@ func TestPageShowsWhyAnUpdateFails(t *testing.T) {
 	b.see("#panel .problem", "unhealthy")
 	b.see("#panel", "0 of 4 are up to date")
 	b.see(".task", "old version")
+	b.see("#panel td", " (old)")
+	b.see("#panel td", " (new)")
 	b.checkView("service")
 	const step = "document.getElementById('slider').valueAsNumber"
 	end := evaluate[int](b, "return "+step)

@@ -163,6 +163,7 @@ func (m *moment) serviceDetails(id string) any {
 	d.Volumes = volumesOf(m.volumes(), func(e volumelist.Entry) bool {
 		return slices.ContainsFunc(e.Services, func(user volumelist.Service) bool { return user.ID == id })
 	})
+	versions := cluster.VersionsByTask(m.snap.Versions(s))
 	var failures []*cluster.Task
 	for t := range m.snap.TasksOfService(id) {
 		switch {
@@ -170,7 +171,11 @@ func (m *moment) serviceDetails(id string) any {
 			failures = append(failures, t)
 		case !t.Wanted() && !m.onMap(t):
 		case len(d.Tasks) < maxRows:
-			d.Tasks = append(d.Tasks, m.taskRow(t))
+			row := m.taskRow(t)
+			if name, several := versions[t.ID]; several {
+				row.Version = name.String()
+			}
+			d.Tasks = append(d.Tasks, row)
 		default:
 			d.MoreTasks++
 		}

@@ -20,6 +20,9 @@ const (
 	StackOutcome Route = "GET /miniswarm/stacks/{id}/releases/{release}" // ReleaseOutcome
 )
 
+// ServiceVersions has the services that run several versions, by id.
+const ServiceVersions Route = "GET /miniswarm/services/versions" // map[string][]cluster.ServiceVersion
+
 // ReleaseOutcome is the state of a release whose services are all stored.
 type ReleaseOutcome struct {
 	// State is rolling out, succeeded, failed or superseded.

@@ -37,8 +37,9 @@ func domainLogs(c Manager, w http.ResponseWriter, r *http.Request, q requestlog.
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(w)
+	versions := taskVersions(snap, logged)
 	send := func(e requestlog.Entry) {
-		e.Replica = replicaName(snap, e.Replica)
+		e.Replica, e.Version = replicaName(snap, e.Replica), versions[e.Replica]
 		_ = out.Encode(e) // the request's context ends too
 	}
 	for _, svc := range unlogged {
@@ -61,8 +62,8 @@ func domainLogs(c Manager, w http.ResponseWriter, r *http.Request, q requestlog.
 	}
 	requestlog.Merge(r.Context(), q, sources, send, func() {
 		_ = http.NewResponseController(w).Flush() // as for Encode
-		if now, _, _ := c.Stale(); now != nil {
-			snap = now // it has the names of new replicas
+		if now, _, _ := c.Stale(); now != nil && now.Index() != snap.Index() {
+			snap, versions = now, taskVersions(now, logged) // it has the names of new replicas
 		}
 	})
 	return nil
@@ -89,6 +90,17 @@ func replicaName(snap *cluster.Snapshot, taskID string) string {
 		return fmt.Sprintf("%s.%d.%s", t.ServiceAnnotations.Name, t.Slot, short)
 	}
 	return short
+}
+
+// taskVersions returns the versions of the tasks of those services that run several in snap.
+func taskVersions(snap *cluster.Snapshot, services []*cluster.Service) map[string]cluster.VersionName {
+	var versions []*cluster.ServiceVersion
+	for _, earlier := range services {
+		if svc := snap.Service(earlier.ID); svc != nil {
+			versions = append(versions, snap.Versions(svc)...)
+		}
+	}
+	return cluster.VersionsByTask(versions)
 }
 
 func openDomainLog(c Manager, nodeID string, q requestlog.Query) func(context.Context) (io.ReadCloser, error) {

@@ -62,6 +62,21 @@ func (s *Server) rollouts(c Manager, w http.ResponseWriter, r *http.Request) err
 	return reply(w, http.StatusOK, results)
 }
 
+// serviceVersions responds with the versions of each service that runs several.
+func serviceVersions(c Manager, w http.ResponseWriter, r *http.Request) error {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	mixed := map[string][]*cluster.ServiceVersion{}
+	for svc := range snap.Services() {
+		if versions := snap.Versions(svc); versions != nil {
+			mixed[svc.ID] = versions
+		}
+	}
+	return reply(w, http.StatusOK, mixed)
+}
+
 // releaseOutcome responds with the state of a release whose command has stored all services.
 func (s *Server) releaseOutcome(c Manager, w http.ResponseWriter, r *http.Request) error {
 	confirmed := s.confirmed()

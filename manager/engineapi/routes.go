@@ -96,6 +96,7 @@ func (s *Server) addRoutes() {
 		api.RollBackStack: takesJSON(s.rollBackStack),
 
 		api.AnonymousData:   anonymousData,
+		api.ServiceVersions: serviceVersions,
 		api.ServiceWarnings: s.forwarder.serviceWarnings,
 	} {
 		s.handleBoth(pattern, s.forwarder.onLeader(e))

@@ -40,6 +40,7 @@ func TestDomains(t *testing.T) {
 		{"restarts and upgrades", c.restartAndUpgrade},
 		{"a killed proxy", c.killProxy},
 		{"rules", c.rules},
+		{"two versions", c.twoVersions},
 		{"a certificate from a secret", c.ownCertificate},
 		{"a certificate from a CA", c.orderedCertificate},
 		{"a node loses power", c.losePower},

@@ -152,6 +152,8 @@ function nodeView({ node, volumes }) {
 function serviceView(details) {
   const { service, tasks, failures } = details;
   const { id, wanted, running, updated } = service;
+  /** @param {import('./types.js').TaskRow} task */
+  const version = task => task.version ?? (task.outdated && 'old version');
   const verb = service.mode.endsWith('job') || service.done ? 'running or complete' : 'running';
   return [
     h('p.context', {}, swatch(service.color), service.mode),
@@ -181,7 +183,7 @@ function serviceView(details) {
     tasks && [h('h3', {}, 'Replicas'), table(['Task', 'Node', 'State'], tasks.map(task => h('tr', { key: task.id },
       h('td', {}, link('task', task.id, task.name)),
       h('td', {}, task.node ? link('node', task.nodeID, task.node) : '–'),
-      h('td', {}, task.status, task.outdated && h('span.dim', {}, ', old version')))))],
+      h('td', {}, task.status, version(task) && h('span.dim', {}, `, ${version(task)}`)))))],
     more(details.moreTasks),
   ];
 }

@@ -108,7 +108,7 @@
  * @property {string[]} [branch]
  *
  * @typedef {Task & {node: string, nodeID: string, status: string, error: string, observed: string,
- *   desired: string}} TaskRow
+ *   desired: string, version?: string}} TaskRow
  *
  * @typedef {object} TaskDetails
  * @property {'task'} kind

@@ -31,6 +31,7 @@ var Table = map[api.Route]Class{
 	api.DomainCA:         Any,
 	api.ServiceSeries:    Any,
 	api.Rollouts:         Any,
+	api.ServiceVersions:  Any,
 	api.TaskSeries:       Any,
 
 	// Explanations.

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 const (
@@ -36,6 +38,8 @@ type Entry struct {
 	// Replica is empty if the proxy itself responded. Nodes write the id of a task; the leader adds names.
 	Replica string `json:",omitempty"`
 	Node    string `json:",omitempty"`
+	// Version is that of the replica. The leader adds it if the service runs several when the log is read.
+	Version cluster.VersionName `json:",omitzero"`
 	// Notice says that requests are missing, and why.
 	Notice string `json:",omitempty"`
 }

@@ -53,6 +53,15 @@ type ServiceStats struct {
 	Autoscale string `json:",omitempty"`
 	// Replicas is set if it was asked for.
 	Replicas []ReplicaStats `json:",omitempty"`
+	// Versions is set while the service runs several.
+	Versions []VersionStats `json:",omitempty"`
+}
+
+// VersionStats is the [Sum] of the replicas of one version of a service.
+type VersionStats struct {
+	cluster.VersionName
+	Running int
+	Replica
 }
 
 // ReplicaStats is what a replica uses. See [NodeStats] for the age.
@@ -156,10 +165,25 @@ func (h *History) ServiceStats(snap *cluster.Snapshot, now time.Time, s *cluster
 		}
 	}
 	stats.Sampled, stats.Replica = len(known), Sum(known)
+	stats.Versions = versionStats(snap.Versions(s), stats.Replicas)
 	// The service's own series also has the requests that found no replica, or one of unknown use.
 	if _, proxied := h.traffic.services[s.ID]; proxied {
 		_, mean, _ := h.present(h.services[s.ID], now)
 		stats.Replica = stats.withRequests(sampleOf[Replica](mean))
+	}
+	return stats
+}
+
+// versionStats adds up the replicas of each active version.
+func versionStats(versions []*cluster.ServiceVersion, replicas []ReplicaStats) (stats []VersionStats) {
+	names, uses := cluster.VersionsByTask(versions), map[cluster.VersionName][]Replica{}
+	for _, r := range replicas {
+		uses[names[r.ID]] = append(uses[names[r.ID]], r.Replica)
+	}
+	for _, v := range versions {
+		if v.Active {
+			stats = append(stats, VersionStats{v.VersionName, v.Running, Sum(uses[v.VersionName])})
+		}
 	}
 	return stats
 }

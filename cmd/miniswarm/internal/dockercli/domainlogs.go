@@ -30,7 +30,7 @@ func showDomainLogs(dc command.Cli) *cobra.Command {
 		Use: "logs [OPTIONS] DOMAIN|SERVICE", Short: "Show the HTTP access log from all nodes",
 		Long: "Show the HTTP access log from all nodes, for a service with --domain-log.\n\n" +
 			"Each line shows the time, client, user, request, status, duration, replica and\n" +
-			"node.",
+			"node. While the service runs two versions, the replica's version follows.",
 		Args: cli.ExactArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
 		Example: "  miniswarm domain logs -f shop.example.com\n  miniswarm domain logs --since 2h --format json shop_web",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -102,6 +102,10 @@ func printDomainLogs(ctx context.Context, dc command.Cli, q requestlog.Query, as
 // requestLine formats an entry of the HTTP access log. It quotes what the client sent, which could otherwise end the
 // field or inject terminal escape codes.
 func requestLine(e requestlog.Entry) string {
-	return fmt.Sprintf("%s %s %s %q %d %.1fms %s %s\n", e.Time.Local().Format("2006-01-02T15:04:05.000Z07:00"), e.Client,
+	line := fmt.Sprintf("%s %s %s %q %d %.1fms %s %s", e.Time.Local().Format("2006-01-02T15:04:05.000Z07:00"), e.Client,
 		cmp.Or(e.User, "-"), e.Method+" "+e.Host+e.Target, e.Status, 1000*e.Seconds, cmp.Or(e.Replica, "-"), e.Node)
+	if e.Version.Name != "" {
+		line += " " + e.Version.String()
+	}
+	return line + "\n"
 }

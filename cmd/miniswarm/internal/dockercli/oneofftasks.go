@@ -21,14 +21,15 @@ import (
 // A one-off task runs a single command with a service's spec ("service run"), and is not one of its replicas. This file
 // shows such tasks in Docker's task tables, and has "task stop".
 
-// listOneOffs makes the commands that print a table of tasks show the one-off tasks too.
-func listOneOffs(rc *recordingCLI, noun *cobra.Command) {
+// adaptTaskTables makes the commands that print a table of tasks show the one-off tasks too, and the tasks' versions.
+func adaptTaskTables(rc *recordingCLI, noun *cobra.Command) {
 	for _, sub := range noun.Commands() {
 		if run := sub.RunE; sub.Name() == "ps" || noun.Name() == "task" && sub.Name() == "ls" {
 			sub.RunE = func(cmd *cobra.Command, args []string) error {
 				rc.recorder().showOneOffs = true
 				return run(cmd, args)
 			}
+			showTaskVersions(rc, sub)
 		}
 	}
 }

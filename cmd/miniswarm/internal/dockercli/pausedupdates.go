@@ -20,8 +20,8 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// listPausedUpdates makes a command that lists services, "service ls" or "stack services", print paused updates below
-// its table. The table has no column for them, and a service whose update stopped halfway looks healthy there.
+// listPausedUpdates makes a command that lists services, "service ls" or "stack services", print paused updates and
+// versions below its table. It has no column for them, and a service whose update stopped halfway looks healthy there.
 func listPausedUpdates(dc command.Cli, list *cobra.Command) {
 	run := list.RunE
 	list.RunE = func(list *cobra.Command, args []string) error {
@@ -32,11 +32,15 @@ func listPausedUpdates(dc command.Cli, list *cobra.Command) {
 	}
 }
 
-// printsDefaultTable reports whether a command prints Docker's table. Scripts use --format or --quiet.
+// printsDefaultTable reports whether a command prints Docker's table of services.
 func printsDefaultTable(dc command.Cli, list *cobra.Command) bool {
+	return printsTable(list, dc.ConfigFile().ServicesFormat)
+}
+
+// printsTable reports whether a command prints Docker's table. Scripts use --format or --quiet, or configure a format.
+func printsTable(list *cobra.Command, configured string) bool {
 	quiet, err := list.Flags().GetBool("quiet")
-	return err == nil && !quiet && list.Flags().Lookup("format").Value.String() == "" &&
-		dc.ConfigFile().ServicesFormat == ""
+	return err == nil && !quiet && list.Flags().Lookup("format").Value.String() == "" && configured == ""
 }
 
 // printPausedUpdates prints the paused updates of the listed services to standard error. The stacks are those of
@@ -56,7 +60,9 @@ func printPausedUpdates(ctx context.Context, dc command.Cli, list *cobra.Command
 		return err
 	}
 	var others []swarm.Service
+	versions := readVersions(ctx, dc.Client())
 	for _, svc := range services {
+		printServiceVersions(dc.Err(), svc.Spec.Name, versions[svc.ID])
 		if leftByRollback(ctx, dc, svc) {
 			fmt.Fprintf(dc.Err(), "%s failed in a release that was rolled back; it runs again with the next deployment\n",
 				svc.Spec.Name)

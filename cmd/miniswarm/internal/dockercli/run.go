@@ -172,7 +172,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	if n.adapt != nil {
 		n.adapt(rc, noun)
 	}
-	listOneOffs(rc, noun)
+	adaptTaskTables(rc, noun)
 	addTimeouts(noun)
 	addServiceSuggestions(rc, noun)
 	addWatchFlags(base, noun, e)

@@ -20,13 +20,16 @@ import (
 // unknownMetric stands for a value that was not measured.
 const unknownMetric = "?"
 
-// printServiceStats prints a table of services, one of their replicas if there are any, and the diagnosis of each
-// service's bottleneck. The column and the field for the bottleneck keep their released name, Verdict.
+// requestTitles are the titles of [requestCells].
+const requestTitles = "\tREQ/S\tERRORS\tTIME\tLONGEST\tOPEN"
+
+// printServiceStats prints a table of services, those of their replicas and versions if there are any, and the
+// diagnosis of each service's bottleneck, whose column and field keep their released name, Verdict.
 func printServiceStats(w io.Writer, stats *usage.Stats) error {
 	titles := "CPUS\tTHROTTLED\tWAITING\tMEMORY\tCONNS\tNEW/S\tAGE"
 	anyDomain := slices.ContainsFunc(stats.Services, func(s usage.ServiceStats) bool { return s.HasDomain })
 	if anyDomain {
-		titles += "\tREQ/S\tERRORS\tTIME\tLONGEST\tOPEN"
+		titles += requestTitles
 	}
 	services, replicas := []string{"NAME\tREPLICAS\t" + titles + "\tVERDICT"}, []string{"REPLICA\tNODE\t" + titles}
 	var diagnoses, notes []string
@@ -68,7 +71,23 @@ func printServiceStats(w io.Writer, stats *usage.Stats) error {
 	if len(replicas) == 1 {
 		replicas = nil
 	}
-	return printBlocks(w, [][]string{services, replicas}, diagnoses, append(notes, sampleNotes(stats)...))
+	return printBlocks(w, [][]string{services, replicas, versionRows(stats.Services)}, diagnoses,
+		append(notes, sampleNotes(stats)...))
+}
+
+// versionRows returns a table with a row for each version of the services that run several, or nil.
+func versionRows(services []usage.ServiceStats) (rows []string) {
+	for _, s := range services {
+		for _, v := range s.Versions {
+			cells := ofLimit(v.CPU, v.CPULimit, cores) + "\t" + ofLimit(v.Memory, v.MemoryLimit, byteSize)
+			rows = append(rows, fmt.Sprintf("%s\t%s\t%d\t%s%s", screen.Plain(s.Name), v.VersionName, v.Running, cells,
+				requestCells(v.Replica, s.HasDomain)))
+		}
+	}
+	if rows == nil {
+		return nil
+	}
+	return slices.Insert(rows, 0, "SERVICE\tVERSION\tREPLICAS\tCPUS\tMEMORY"+requestTitles)
 }
 
 // replicaCells returns the cells of a replica or a service.
