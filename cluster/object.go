@@ -220,6 +220,8 @@ type Service struct {
 	WaitsForData bool `json:",omitempty"`
 	// CountInFile is set if the Compose file that has last deployed the service has a replica count.
 	CountInFile bool `json:",omitempty"`
+	// CanarySlots is empty, or has the only slots that run Spec. See [Service.ForSlot].
+	CanarySlots []int `json:",omitempty"`
 }
 
 // FeatureCountInFile is needed of managers that store [Service.CountInFile].

@@ -125,6 +125,8 @@ const (
 	ReleaseRollingOut ReleaseState = "rolling out"
 	ReleaseSucceeded  ReleaseState = "succeeded"
 	ReleaseFailed     ReleaseState = "failed"
+	// ReleaseCanary means that the release has succeeded on the replicas of a canary. It is neither finished nor good.
+	ReleaseCanary ReleaseState = "canary"
 	// ReleaseInterrupted means that the command exited before it had stored all services.
 	ReleaseInterrupted ReleaseState = "interrupted"
 	// ReleaseSuperseded means that the stack was changed again before the release had an outcome.

@@ -42,7 +42,7 @@ func evict(tx *draft, n *node, services map[string]*service) (rejected []*cluste
 		}
 		why, status := "", "assigned node no longer meets constraints" // Swarm's text
 		// Constraints that were added to the service later are applied by its update, slot by slot.
-		if !tx.meetsConstraints(s.obj, n) && !meetsOwnConstraints(tx, t, n) {
+		if !tx.meetsConstraints(s.obj.ForSlot(t.Slot), n) && !meetsOwnConstraints(tx, t, n) {
 			why = "no longer meets the constraints"
 			status += ": the task needs a node with " + strings.Join(t.Spec.Placement.Constraints, " and ")
 		} else if !hasDataPlaneFor(tx, n, t.ServiceAnnotations.Labels, t.Spec.Networks, t.Endpoint) {

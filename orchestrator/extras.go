@@ -18,6 +18,26 @@ import (
 // extrasBeforeServices marks the replicas that must follow their placement group.
 func (x *pass) extrasBeforeServices() { x.gatherGroups() }
 
+// extrasSlotsToFill returns from which slot on, and how many of the missing replicas, this pass creates. An empty slot
+// of a canary comes first, or the canary would lack a replica.
+func extrasSlotsToFill(s *service, missing int) (first, n int) {
+	for _, num := range s.obj.CanarySlots {
+		if !s.occupied.Has(num) {
+			return num, 1
+		}
+	}
+	return 1, missing
+}
+
+// extrasKeepCanary moves the slots of a canary to the front of those that scaling down keeps.
+func extrasKeepCanary(s *service, list []spreadSlot) {
+	if canary := s.obj.CanarySlots; len(canary) > 0 {
+		slices.SortStableFunc(list, func(a, b spreadSlot) int {
+			return trueFirst(slices.Contains(canary, a.num), slices.Contains(canary, b.num))
+		})
+	}
+}
+
 // extrasLastSlot returns the slot of the last task of scaling up, given the next free one. A single replica that was
 // scaled to 0 has its replica volumes under its old number.
 func extrasLastSlot(tx *draft, s *service, free int) int {

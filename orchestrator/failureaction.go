@@ -131,6 +131,7 @@ func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, 
 // widens access, and keeps the newer login for the same registry, because the earlier one may have expired.
 func RestorePreviousSpec(s *cluster.Service) {
 	was := *s
+	s.CanarySlots = nil
 	s.Spec = settings.KeepScaled(*was.PreviousSpec, &was.Spec)
 	s.Spec.Labels, _ = settings.RestrictionsAfterRollback(s.Spec.Labels, was.Spec.Labels)
 	s.Spec.Labels = volumeplace.GroupAfterRollback(s.Spec.Labels, was.Spec.Labels)

@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -17,10 +18,11 @@ func (tx *draft) newTask(s *service, num int) *cluster.Task {
 	t := new(cluster.Task)
 	t.ID = tx.nextID()
 	t.ServiceID = s.id
-	t.Spec = s.obj.Spec.TaskTemplate
-	t.SpecVersion = s.obj.SpecVersion
-	t.ServiceAnnotations = s.obj.Spec.Annotations
-	t.RegistryAuth = s.obj.RegistryAuth
+	version := s.obj.ForSlot(num) // the service itself, unless it has a canary
+	t.Spec = version.Spec.TaskTemplate
+	t.SpecVersion = version.SpecVersion
+	t.ServiceAnnotations = version.Spec.Annotations
+	t.RegistryAuth = version.RegistryAuth
 	if s.unallocated == "" {
 		t.Endpoint = tx.endpoint(s)
 	}
@@ -34,10 +36,12 @@ func (tx *draft) newTask(s *service, num int) *cluster.Task {
 	} else {
 		t.Slot, t.Numbered = num, s.mode == replicatedJob
 	}
-	t.HostData = s.hostData
+	if t.HostData = s.hostData; version != s.obj {
+		t.HostData = hostdata.Of(&version.Spec)
+	}
 	mayHaveData := s.inStack() || volumeplace.HasVolumes(t)
 	if !s.mode.perNode() && mayHaveData {
-		volumeplace.Inherit(tx.snap, s.obj, t, tx.tasksOf(s, num, nil))
+		volumeplace.Inherit(tx.snap, version, t, tx.tasksOf(s, num, nil))
 		tx.assumeVolumes(t, t.Labels[cluster.LabelVolumeNode], false)
 		t.Labels = labelsWithHostname(tx, s, t)
 	}

@@ -260,7 +260,8 @@ func (r *rebalancer) moveOne(h *movableTasks, forTotals bool) bool {
 	// The task keeps its resources and ports, because the moves of other services do not wait for this one.
 	leaving, next := *t, *t
 	leaving.DesiredState = swarm.TaskStateShutdown
-	next.NodeID, next.Spec, next.SpecVersion = "", h.service.Spec.TaskTemplate, h.service.SpecVersion
+	version := h.service.ForSlot(t.Slot)
+	next.NodeID, next.Spec, next.SpecVersion = "", version.Spec.TaskTemplate, version.SpecVersion
 	r.accounts.SetTask(t, &leaving)
 	h.load.add(-1)
 	avoid := volumeplace.Destination{}.WithSources(r.snap, h.service, &next).Avoid

@@ -15,7 +15,8 @@ func scale(tx *draft, s *service) {
 	switch {
 	case want > have:
 		why := fmt.Sprintf("scaled from %d to %d", have, want)
-		refilled = fillFreeSlots(tx, s, 1, want-have, why)
+		first, n := extrasSlotsToFill(s, want-have)
+		refilled = fillFreeSlots(tx, s, first, n, why)
 	case want < have:
 		scaleDown(tx, s, want)
 	}
@@ -64,6 +65,7 @@ func scaleDown(tx *draft, s *service, want int) {
 		}
 	})
 	sortBySpread(list)
+	extrasKeepCanary(s, list)
 	have := len(list)
 	surplus := list[min(want, have):]
 	d := Decision{Kind: ScaleDown, ServiceID: s.id, Reason: fmt.Sprintf("scaled from %d to %d", have, want)}

@@ -214,7 +214,7 @@ func (pc *placer) schedulePreassigned(s *service, tasks []*cluster.Task) {
 func (pc *placer) fillEndpoints(s *service, tasks []*cluster.Task) {
 	endpoint := pc.tx.endpoint(s)
 	for i, t := range tasks {
-		if t.Endpoint != nil || endpoint == nil || t.SpecVersion != s.obj.SpecVersion {
+		if t.Endpoint != nil || endpoint == nil || t.SpecVersion != s.obj.ForSlot(t.Slot).SpecVersion {
 			continue
 		}
 		p := pc.tx.patchOf(t)

@@ -268,9 +268,10 @@ func (s *service) setObject(obj *cluster.Service) (recheck bool) {
 	updateChanged := updateState(was) != updateState(obj) && !completed
 	dataChanged := volume != s.volume || !slices.Equal(hostData, s.hostData)
 	recheck = updateChanged || iteration(was) != iteration(obj) || dataChanged
-	if was.SpecVersion == obj.SpecVersion {
+	if was.SpecVersion == obj.SpecVersion && slices.Equal(was.CanarySlots, obj.CanarySlots) {
 		return recheck
 	}
+	recheck = recheck || was.HasCanary() || obj.HasCanary() // a version's sample does not stand for all its slots
 	for _, v := range s.diffs {
 		recheck = recheck || v != specDiff{}
 	}

@@ -17,8 +17,9 @@ type specDiff struct {
 	credentials bool
 }
 
-// diffSpec compares any task of one spec version with the service (swarm-semantics.md, 4.8, "dirty").
+// diffSpec compares a task with the version that its slot is to run (swarm-semantics.md, 4.8, "dirty").
 func diffSpec(t *cluster.Task, s *cluster.Service) specDiff {
+	s = s.ForSlot(t.Slot)
 	if t.SpecVersion == s.SpecVersion {
 		return specDiff{}
 	}
@@ -31,6 +32,9 @@ func diffSpec(t *cluster.Task, s *cluster.Service) specDiff {
 
 // diffOf is diffSpec with a cache.
 func (s *service) diffOf(t *cluster.Task) specDiff {
+	if s.obj.HasCanary() { // the tasks of one spec version may have different results
+		return diffSpec(t, s.obj)
+	}
 	if t.SpecVersion == s.obj.SpecVersion {
 		return specDiff{}
 	}

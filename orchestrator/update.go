@@ -38,7 +38,7 @@ func (tx *draft) outdated(s *service, t *cluster.Task) bool {
 		// The task may stay on a node that meets the new constraints. Only the update moves it, whereas in Swarm any
 		// change of a node or of the leader evicts it at once.
 		n := tx.nodes[t.NodeID]
-		return n.lost() || !tx.meetsConstraints(s.obj, n)
+		return n.lost() || !tx.meetsConstraints(s.obj.ForSlot(t.Slot), n)
 	}
 	return false
 }

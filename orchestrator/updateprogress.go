@@ -14,7 +14,7 @@ import (
 // runs on. To update the slot again would be a loop without any delay.
 func updateGaveUp(tx *draft, sl *slot) bool {
 	t := sl.tasks[0]
-	return t.SpecVersion == sl.obj.SpecVersion && endedByItself(t) && !mayRestart(t, sl.tasks)
+	return t.SpecVersion == sl.obj.ForSlot(sl.num).SpecVersion && endedByItself(t) && !mayRestart(t, sl.tasks)
 }
 
 // createdByUpdate reports whether the current update created the task. Such a task replaces another one and, unlike a

@@ -101,7 +101,7 @@ sim)
 	flags=(-seeds "${SEEDS:-1000}")
 	if [ -n "${SEED:-}" ]; then flags=(-v -seed "$SEED" -times "${TIMES:-1}" ${LOGS:+-logs}); fi
 	set -x # shows the seed
-	MINISWARM_TEST_SEED=$seed go test -count=1 -timeout 600m ./test/sim -run 'TestSeeds|TestStacks' "${flags[@]}" \
+	MINISWARM_TEST_SEED=$seed go test -count=1 -timeout 600m ./test/sim -run 'TestSeeds|TestStacks|TestCanaries' "${flags[@]}" \
 		${MEMBERS:+-members}
 	;;
 soak)

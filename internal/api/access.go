@@ -27,6 +27,10 @@ const HeaderRestrict = "Miniswarm-Restrict"
 // HeaderStoredSpec marks an update in a release whose spec is an edit of the stored one, and not the file's.
 const HeaderStoredSpec = "Miniswarm-Stored-Spec"
 
+// HeaderCanary has the number of replicas that an update or dry run gives the new version, or 0 for all. Without it, a
+// release gives it to all, and any other update leaves a canary as it is.
+const HeaderCanary = "Miniswarm-Canary"
+
 // GrantRequest creates a grant: the permissions of a deploy key or read-only key. The leader chooses its ID and time.
 type GrantRequest struct {
 	Grant cluster.Grant

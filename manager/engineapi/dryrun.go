@@ -66,6 +66,10 @@ func asDryRun(e endpoint) endpoint {
 
 // dryRun tells what a change of services would do. Nothing is stored.
 func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req dryrun.Request) error {
+	canary, err := canaryRequest(r, req.Release != nil)
+	if err != nil {
+		return err
+	}
 	for i := range req.Services {
 		spec := &req.Services[i].Spec
 		if spec.Name == "" {
@@ -107,7 +111,7 @@ func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req d
 			return err
 		}
 		pulls := admitIn(sim, r, req.Release != nil)
-		sim.IsEmpty = asksIfEmpty(r.Context(), c)
+		sim.IsEmpty, sim.Canary = asksIfEmpty(r.Context(), c), canary
 		if err := sim.Apply(&req); err != nil {
 			return s.explainUnknownNetwork(r.Context(), err)
 		}

@@ -1,11 +1,13 @@
 package engineapi
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"net/http"
 	"reflect"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/docker/docker/api/types/filters"
@@ -190,6 +192,10 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		creds.From != swarm.RegistryAuthFromPreviousSpec {
 		return apierror.BadRequest("invalid registryAuthFrom '%s'", creds.From)
 	}
+	canary, err := canaryRequest(r, isPartOfRelease(r))
+	if err != nil {
+		return err
+	}
 	asked := settings.Replicas(&spec)
 	isFromFile := isPartOfRelease(r) && r.Header.Get(api.HeaderStoredSpec) == ""
 	countInFile := isPartOfRelease(r) && specs.KeepCount(&spec, serviceBeforeUpdate(c, r.PathValue("id")))
@@ -250,8 +256,11 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 			}
 			explicit := r.Header.Values(api.HeaderRestrict)
 			next.FileRestrictions = admit.FileRestrictions(snap, &spec, svc, isFromFile, explicit)
-			err = specs.Update(&next, resolved, version, creds)
+			if err := specs.Update(&next, resolved, version, creds); err != nil {
+				return nil, err
+			}
 			specs.Redeploy(snap, &next, svc, time.Now())
+			err = specs.SetCanary(snap, &next, svc, canary, time.Now())
 		}
 		if err != nil {
 			return nil, err
@@ -294,6 +303,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 			return nil, httpapi.ErrOutOfSequence
 		}
 		markUnchanged(w, specs.SameMeaning(svc.Spec, next.Spec) && next.RegistryAuth == svc.RegistryAuth &&
+			slices.Equal(next.CanarySlots, svc.CanarySlots) &&
 			next.UpdateStatus == nil && reflect.DeepEqual(next.JobStatus, svc.JobStatus))
 		return &cluster.Txn{
 			Time:    time.Now(),
@@ -305,6 +315,16 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		return s.explainUnknownNetwork(r.Context(), err)
 	}
 	return reply(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: append(warnings, ofChange...)})
+}
+
+// canaryRequest reads [api.HeaderCanary].
+func canaryRequest(r *http.Request, inRelease bool) (specs.CanaryRequest, error) {
+	text := r.Header.Get(api.HeaderCanary)
+	replicas, err := strconv.Atoi(cmp.Or(text, "0"))
+	if err != nil || replicas < 0 {
+		return specs.CanaryRequest{}, apierror.BadRequest("invalid canary %.40q: use a number of replicas", text)
+	}
+	return specs.CanaryRequest{IsSet: text != "" || inRelease, Replicas: replicas, InRelease: inRelease}, nil
 }
 
 func removeService(c Manager, w http.ResponseWriter, r *http.Request) error {

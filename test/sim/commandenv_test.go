@@ -108,6 +108,8 @@ func (*commandEnv) ResolveImages(context.Context, map[string]string) map[string]
 
 func (*commandEnv) RegistryLogin(string) (string, error) { return "", errors.ErrUnsupported }
 
+func (*commandEnv) Rehearse(func() error) error { return nil }
+
 func (*commandEnv) PrintPlan(context.Context, *api.BeginRequest, ...string) ([]api.ServiceRow, error) {
 	return nil, errors.ErrUnsupported
 }

@@ -60,6 +60,8 @@
 //
 //	go test ./test/sim -v -run TestStacks -seed 123
 //
+// TestCanaries holds a canary through the faults of a seed while it is scaled, and then finishes or cancels it.
+//
 // # Tests of the simulator
 //
 // TestBroken... run clusters with an injected bug: a log that reports data as synced too early, an agent that reports a

@@ -44,6 +44,10 @@ func (az *authorizer) service(c cluster.Change) *denial {
 		}
 		// A failed update rolls back automatically, so the key could choose an administrator's earlier spec.
 		if before := next.PreviousSpec; before != nil && old != nil && !az.mayReturnTo(stack, before) {
+			if next.HasCanary() { // its other replicas, and any that are added, run that spec
+				return &denial{"PreviousSpec", "the stable version of its canary has settings that the key may not use",
+					"finish the release, or ask an administrator"}
+			}
 			next.PreviousSpec, next.PreviousSpecVersion = &old.Spec, old.SpecVersion
 			next.PreviousRegistryAuth = old.RegistryAuth
 			specs.KeepNameOnRollback(&next)

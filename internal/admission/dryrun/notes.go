@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -21,6 +22,12 @@ func serviceNotes(snap *cluster.Snapshot, old, svc *cluster.Service, others []st
 	if old != nil {
 		had = old.Spec.TaskTemplate.ContainerSpec
 		others = slices.Concat(others, specs.HostModeWarnings(old, svc.Spec))
+		if svc.HasCanary() {
+			others = append(others, "only a canary of "+plural.Count(len(svc.CanarySlots), "replica")+
+				" would have the new version")
+		} else if old.HasCanary() {
+			others = append(others, "its canary would end")
+		}
 		if tag := specs.MovedTag(old.Spec, svc.Spec); tag != "" {
 			others = append(others, "its replicas are replaced only because the tag "+tag+" now points to another "+
 				`image; "pull_policy: missing" in the Compose file prevents that, unless --resolve-image overrides it`)

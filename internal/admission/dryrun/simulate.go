@@ -140,6 +140,8 @@ type Simulation struct {
 	IsEmpty func(volumeplace.Place) bool
 	// LabelsOf, if set, returns the labels of a new secret or config, of which a request has only the name.
 	LabelsOf func(name string) map[string]string
+	// Canary applies to each update.
+	Canary specs.CanaryRequest
 
 	before   *cluster.Snapshot
 	ids      cluster.IDs
@@ -298,9 +300,9 @@ func (s *Simulation) applyService(req Service) error {
 	next := *old
 	if req.Rollback {
 		err = specs.RollBack(&next)
-	} else {
-		err = specs.Update(&next, spec, old.Version.Index, specs.Credentials{})
+	} else if err = specs.Update(&next, spec, old.Version.Index, specs.Credentials{}); err == nil {
 		specs.Redeploy(snap, &next, old, s.now)
+		err = specs.SetCanary(snap, &next, old, s.Canary, s.now)
 	}
 	if err != nil {
 		return err
@@ -322,7 +324,7 @@ func (s *Simulation) applyService(req Service) error {
 	}
 	p := ServicePlan{ID: old.ID, Name: spec.Name, Action: "update", Changes: fieldChanges(old.Spec, next.Spec)}
 	p.Notes = serviceNotes(snap, old, &next, notes)
-	if len(p.Changes) == 0 {
+	if len(p.Changes) == 0 && slices.Equal(old.CanarySlots, next.CanarySlots) {
 		p.Action = "none"
 	}
 	return s.plan(p, append(changes, cluster.UpdateOf(&next))...)

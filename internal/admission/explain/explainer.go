@@ -189,6 +189,7 @@ func (e *Explainer) nextReplica(svc *cluster.Service) *cluster.Task {
 			slot++
 		}
 	}
+	svc = svc.ForSlot(slot)
 	t := &cluster.Task{SpecVersion: svc.SpecVersion, ServiceAnnotations: svc.Spec.Annotations, Endpoint: &svc.Endpoint}
 	t.ServiceID, t.Slot, t.Spec = svc.ID, slot, svc.Spec.TaskTemplate
 	t.Status.State, t.DesiredState = swarm.TaskStatePending, swarm.TaskStateRunning

@@ -39,6 +39,7 @@ func ClientTask(t *cluster.Task) swarm.Task {
 // ClientService returns a service as clients see it.
 func ClientService(svc *cluster.Service) swarm.Service {
 	out := svc.Service
+	out.UpdateStatus = specs.ShownUpdateStatus(svc)
 	out.Spec.TaskTemplate = specs.WithValidNameservers(out.Spec.TaskTemplate)
 	if out.PreviousSpec != nil {
 		out.PreviousSpec = new(*out.PreviousSpec)

@@ -18,7 +18,7 @@ func IsUpToDate(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) b
 	if jobs.Is(svc.Spec.Mode) {
 		return jobs.InCurrentRun(svc, t) && (t.Wanted() || !t.Live())
 	}
-	if t.SpecVersion == svc.SpecVersion {
+	if svc = svc.ForSlot(t.Slot); t.SpecVersion == svc.SpecVersion {
 		return true
 	}
 	different, placement := t.Differs(svc)

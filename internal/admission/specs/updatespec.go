@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -77,8 +78,7 @@ type Credentials struct {
 // Update replaces the service's specification. The present one becomes the previous one, to which a rollback returns.
 // The spec version is the object version that the request is based on.
 //
-// An update that changes nothing keeps the previous specification, so that a rollback still has an effect. So does
-// scaling during a paused update: a rollback must not return to the specification that has failed.
+// An update that changes nothing keeps the previous specification, so that a rollback still has an effect.
 func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds Credentials) error {
 	keepHiddenNameservers(&spec, svc.Spec)
 	spec = settings.KeepScaled(spec, &svc.Spec)
@@ -96,8 +96,7 @@ func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds 
 			auth = svc.RegistryAuth
 		}
 	}
-	scalesPaused := updateState(svc) == swarm.UpdateStatePaused && sameButReplicas(svc.Spec, spec)
-	if !SameMeaning(svc.Spec, spec) && !scalesPaused {
+	if !SameMeaning(svc.Spec, spec) {
 		previous := svc.Spec
 		svc.PreviousSpec, svc.PreviousSpecVersion = &previous, svc.SpecVersion
 		svc.PreviousRegistryAuth = svc.RegistryAuth
@@ -120,9 +119,16 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 	// New labels, such as more time for a replica to become ready, are for the update that is under way.
 	relabeled := state == swarm.UpdateStateUpdating && svc.RegistryAuth == old.RegistryAuth &&
 		!maps.Equal(svc.Spec.Labels, old.Spec.Labels) && sameButLabels(svc.Spec, old.Spec)
+	was, is := replicas(old.Spec), replicas(svc.Spec)
+	scales := was != is && sameButReplicas(old.Spec, svc.Spec)
+	scalesUnproven := scales && isUnproven(snap, old)
 	if old.PreviousSpec != nil && !SameMeaning(autoscale.Declared(*old.PreviousSpec), autoscale.Declared(svc.Spec)) &&
-		(relabeled || unready || scalesUnchecked(old, svc.Spec) || orchestrator.NeverWorked(snap, old, now)) {
-		svc.PreviousSpec, svc.PreviousSpecVersion = old.PreviousSpec, old.PreviousSpecVersion
+		(relabeled || unready || scalesUnproven || old.HasCanary() || orchestrator.NeverWorked(snap, old, now)) {
+		previous := *old.PreviousSpec
+		if scalesUnproven && is > 0 && replicas(previous) > 0 {
+			previous.Mode = svc.Spec.Mode // a rollback is to undo the version, and the load still needs these replicas
+		}
+		svc.PreviousSpec, svc.PreviousSpecVersion = &previous, old.PreviousSpecVersion
 		svc.PreviousRegistryAuth = old.PreviousRegistryAuth
 	}
 	resumes := ResumesWithNewVersion(snap, old, svc.Spec)
@@ -135,14 +141,12 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 	}
 	KeepNameOnRollback(svc)
 	paused := outcome.IsPaused(old.UpdateStatus)
-	was, is := replicas(old.Spec), replicas(svc.Spec)
 	switch {
 	case repeatsErrorRateFailure(svc, old), relabeled, unready && checksAsBefore(svc.Spec, old.Spec):
 		svc.UpdateStatus = old.UpdateStatus
-	case was != is && sameButReplicas(old.Spec, svc.Spec) && !resumes:
-		// Scaling down removes the replicas that have failed, so the update would go on with the healthy ones. Scaling
-		// up would give the failed version to the new ones.
-		if paused && 0 < is {
+	case scales && !resumes:
+		// An update that began anew would forget its failures, and a rollback would become an update.
+		if isOpen := paused || outcome.IsUpdating(old.Service); isOpen && 0 < is {
 			svc.UpdateStatus = old.UpdateStatus
 		}
 	case orchestrator.NeedsRetry(snap, svc, paused), resumes:
@@ -155,11 +159,26 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 	}
 }
 
-// scalesUnchecked reports whether spec only scales a service whose last update may yet fail its domain check.
-func scalesUnchecked(old *cluster.Service, spec swarm.ServiceSpec) bool {
-	state := updateState(old)
-	wentForward := state == "" || state == swarm.UpdateStateUpdating || state == swarm.UpdateStateCompleted
-	return old.DomainCheck != nil && !old.DomainCheck.Failed && wentForward && sameButReplicas(old.Spec, spec)
+// isUnfinished reports whether the last update or rollback of a service has yet to reach all replicas.
+func isUnfinished(snap *cluster.Snapshot, svc *cluster.Service) bool {
+	if svc.UpdateStatus != nil {
+		return outcome.IsUpdating(svc.Service) || outcome.IsPaused(svc.UpdateStatus)
+	}
+	for t := range snap.TasksOfService(svc.ID) { // the orchestrator may not have begun
+		if t.Wanted() && readiness.IsOutdated(t, svc) {
+			return true
+		}
+	}
+	return false
+}
+
+// isUnproven reports whether the last update of a service, which was no rollback, may yet fail or has failed.
+func isUnproven(snap *cluster.Snapshot, svc *cluster.Service) bool {
+	if strings.HasPrefix(string(updateState(svc)), "rollback_") {
+		return false
+	}
+	awaitsCheck := svc.DomainCheck != nil && !svc.DomainCheck.Failed
+	return awaitsCheck || svc.HasCanary() || isUnfinished(snap, svc)
 }
 
 // ResumesWithNewVersion reports whether an update has new tasks to evaluate, although it has none to replace. The

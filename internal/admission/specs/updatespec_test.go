@@ -49,6 +49,7 @@ func TestRollbackAfterAnUpdateThatChangesNothing(t *testing.T) {
 		if err := Update(svc, c.spec, 3, Credentials{Auth: c.auth}); err != nil || svc.RegistryAuth != c.auth {
 			t.Fatalf("%s: credentials %q, error %v", c.name, svc.RegistryAuth, err)
 		}
+		Redeploy(cluster.NewState().Snapshot(), svc, secondVersion(c.state), time.Now())
 		if err := RollBack(svc); err != nil {
 			t.Fatal(err)
 		}

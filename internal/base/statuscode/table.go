@@ -112,6 +112,7 @@ var (
 		`because the update of (\S+) failed; this member`)
 	MemberLate  = code("at the ready timeout, because %s %s", `at the ready timeout, because (\S+) is `)
 	Paused      = code("%s paused", `^(?:update|rollback) paused`)
+	Canary      = code("update paused: a canary of %d of %d replicas has the new version", `^update paused: a canary of `)
 	Completed   = code("%s completed", `^(?:update|rollback) completed`)
 	RolledBack  = code("update rolled back", `^update rolled back`)
 	BrokeDomain = code("because it has broken a domain: %s", `because it has broken a domain: `)

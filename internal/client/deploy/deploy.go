@@ -33,6 +33,8 @@ type Env interface {
 	RegistryLogin(image string) (string, error)
 	// PrintPlan prints what the collected changes would do, and returns the table of the services.
 	PrintPlan(ctx context.Context, release *api.BeginRequest, unbuilt ...string) ([]api.ServiceRow, error)
+	// Rehearse calls run as a dry run that prints nothing.
+	Rehearse(run func() error) error
 	// ResolveImages looks up images in their registries, each with its credentials. The client caches the responses.
 	ResolveImages(ctx context.Context, logins map[string]string) (digests map[string]string)
 	// Waiter waits for the services that the client has written so far.
@@ -51,6 +53,8 @@ type Options struct {
 
 	Build, Force, Prune, SendAuth, SendFiles, TakeOver bool
 	Detach, DryRun, Quiet, RollbackOnFailure           bool
+
+	Canary CanarySize
 	// Timeout limits the rollback after a failure. The context limits the deployment.
 	Timeout timeout.Limit
 }
@@ -87,13 +91,17 @@ type deployment struct {
 }
 
 func (d *deployment) run(ctx context.Context) error {
+	ctx, err := d.Canary.Announce(ctx, d.env.Client())
+	if err != nil {
+		return NotBegun{err}
+	}
 	if err := d.gather(ctx); err != nil {
 		return NotBegun{err}
 	}
 	if d.DryRun {
 		return d.planAndApply(ctx)
 	}
-	err := d.release.record(ctx, d, func(ctx context.Context) error {
+	err = d.release.record(ctx, d, func(ctx context.Context) error {
 		return adviseBuild(d.planAndApply(ctx), d.reused)
 	})
 	if err == nil && !d.Detach {
@@ -107,6 +115,9 @@ func (d *deployment) run(ctx context.Context) error {
 		d.release.edits.print(d.env)
 	default:
 		d.release.printSuccess(ctx)
+	}
+	if isSplit := d.release.isCanary || d.Detach && d.Canary > 0; isSplit && err == nil && !d.Quiet {
+		fmt.Fprintln(d.env.Out(), CanarySteps("stack rollback "+d.name))
 	}
 	return err
 }

@@ -60,7 +60,7 @@ func (d *deployment) gather(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{
 		d.readFeatures, d.readNetworks, d.readExternalObjects, d.readNodeNetworks, d.readHostPIDTasks,
 		d.prefetchDigests, awaitCompose, d.refusal,
-		d.placeFiles, d.buildImages, d.findPushed, d.checkWithLeader, d.checkImages, d.refusal,
+		d.placeFiles, d.buildImages, d.findPushed, d.checkWithLeader, d.checkImages, d.refusal, d.rehearseCanary,
 	} {
 		if err := step(ctx); advice.ManagersTimedOut(err) {
 			return advice.Add(err, "%s Run 'miniswarm doctor', then deploy again.", d.leftBehind())

@@ -63,6 +63,7 @@ func makePlan(f *facts) plan {
 	p.addProblems()
 	p.checkHostPID()
 	p.checkOldEngine()
+	p.checkCanary()
 	var steps []deployStep
 	for _, step := range p.steps(p.waves) {
 		steps = append(steps, p.planService(step))

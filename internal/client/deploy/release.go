@@ -43,6 +43,7 @@ type release struct {
 	stack, id string
 	number    int
 	written   bool
+	isCanary  bool
 	began     time.Time
 	// since is when it began by the leader's clock, and outcome is what the leader has last said about it.
 	since   time.Time
@@ -126,12 +127,13 @@ func (r *release) run(
 	if recorded.ID != "" { // one that has changed nothing is part of the release before it
 		r.number = cmp.Or(recorded.Number, r.number-1)
 	}
+	r.isCanary = recorded.State == cluster.ReleaseCanary
 	return report, err
 }
 
 // beginRequest returns the names of the services, and what a rollback has to know of depends_on.
 func beginRequest(d *deployment) (req api.BeginRequest) {
-	req.Freed = d.freedBridges()
+	req.Freed, req.Once = d.freedBridges(), d.awaitedMigrations()
 	for _, spec := range d.specs.Services {
 		req.Services = append(req.Services, spec.Name)
 	}
@@ -140,12 +142,21 @@ func beginRequest(d *deployment) (req api.BeginRequest) {
 			on := compose.ServiceName(d.name, dep.Service)
 			req.DependsOn = append(req.DependsOn,
 				cluster.Dependency{Service: compose.ServiceName(d.name, key), On: on, Condition: string(dep.Condition)})
-			if dep.Condition == compose.Completed {
-				req.Once = append(req.Once, on)
-			}
 		}
 	}
 	return req
+}
+
+// awaitedMigrations names the services that others wait for to complete.
+func (f *facts) awaitedMigrations() (names []string) {
+	for _, key := range slices.Sorted(maps.Keys(f.stack.Depends)) {
+		for _, dep := range f.stack.Depends[key] {
+			if dep.Condition == compose.Completed {
+				names = append(names, compose.ServiceName(f.name, dep.Service))
+			}
+		}
+	}
+	return names
 }
 
 // begin leaves the release without an id if a manager is too old for a history.

@@ -45,7 +45,11 @@ func (r *release) printSuccess(ctx context.Context) {
 	services, _ := r.env.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: filterOf(r.stack), Status: true})
 	slices.SortFunc(services, func(a, b swarm.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
 	up, down := r.addresses(services)
-	parts := []string{strings.TrimSuffix(r.summary("succeeded in")+": "+shortList(up), ": ")}
+	result := "succeeded in"
+	if r.isCanary {
+		result = "reached its canary in"
+	}
+	parts := []string{strings.TrimSuffix(r.summary(result)+": "+shortList(up), ": ")}
 	if len(down) > 0 {
 		parts = append(parts, "not responding: "+shortList(down))
 	}

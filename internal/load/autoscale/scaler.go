@@ -6,6 +6,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -45,7 +46,7 @@ func (s *Scaler) Services(snap *cluster.Snapshot) []*cluster.Service {
 func (s *Scaler) Observe(h *usage.History, snap *cluster.Snapshot, now time.Time) (steps []Step) {
 	for _, svc := range s.Services(snap) {
 		steps = append(steps, Step{ServiceID: svc.ID, Input: Input{
-			Clock: now.Sub(h.Began()), Policy: PolicyOf(&svc.Spec), Situation: Observe(h, snap, svc, now),
+			Clock: now.Sub(h.Began()), Policy: limitsOf(svc), Situation: Observe(h, snap, svc, now),
 			Memory: s.memories[svc.ID],
 		}})
 	}
@@ -66,4 +67,13 @@ func (s *Scaler) Decide(snap *cluster.Snapshot, steps []Step, now time.Time) {
 			step.Decision, _ = Decide(step.Input)
 		}
 	}
+}
+
+// limitsOf returns the policy of a service, with a minimum that leaves a replica of the stable version beside a canary.
+func limitsOf(svc *cluster.Service) settings.ScalingPolicy {
+	p := PolicyOf(&svc.Spec)
+	if svc.HasCanary() {
+		p.Min = max(p.Min, len(svc.CanarySlots)+1)
+	}
+	return p
 }

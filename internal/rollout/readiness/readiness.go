@@ -116,7 +116,8 @@ func HasRecovered(snap *cluster.Snapshot, svc *cluster.Service) bool {
 
 // IsUnfinished reports whether a service's last update has yet to succeed.
 func IsUnfinished(svc *cluster.Service) bool {
-	return outcome.IsUpdating(svc.Service) || outcome.IsPaused(svc.UpdateStatus) || svc.DomainCheck != nil
+	return outcome.IsUpdating(svc.Service) || outcome.IsPaused(svc.UpdateStatus) || svc.DomainCheck != nil ||
+		svc.HasCanary()
 }
 
 // Settled returns an [Observable] replica of a service that needs a baseline and has no unfinished update, or nil.

@@ -59,7 +59,7 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 	} else if last != nil {
 		r := s.pop()
 		// A report that the deployment goes on may be overtaken by the one that ends it.
-		late := report.State == cluster.ReleaseDeploying && hasOutcome(last)
+		late := report.State == cluster.ReleaseDeploying && (hasOutcome(last) || last.State == cluster.ReleaseCanary)
 		if late {
 			r = last
 		} else {
@@ -132,6 +132,8 @@ func (s *Stack) Settle() {
 		}
 	case last.State == cluster.ReleaseRollingOut:
 		s.end(api.ReleaseOutcome{State: cluster.ReleaseSuperseded})
+	case last.State == cluster.ReleaseCanary && !s.isCanary(last): // a command for one service has ended it
+		s.end(api.ReleaseOutcome{State: cluster.ReleaseRollingOut})
 	case last.State == cluster.ReleaseSucceeded:
 		s.correctNewest()
 	}
@@ -232,6 +234,9 @@ func (s *Stack) push(r *cluster.Release) {
 		s.history = append(s.history, r)
 		return
 	}
+	if r.State == cluster.ReleaseSucceeded && s.isCanary(r) { // a rollback must not spread its version
+		r.State = cluster.ReleaseCanary
+	}
 	if last != nil && r.Restores == 0 && sameServices(last.Services, r.Services) && !tellsMore(r, last) {
 		merged := *last
 		merged.Withheld = s.addWithheld(last.Withheld, r.Withheld) // a withheld edit changes no spec
@@ -264,6 +269,14 @@ func (s *Stack) push(r *cluster.Release) {
 		unfinished := !r.Written && other.Number == r.Restores // the rollback can be repeated
 		isNeeded := other == good || other == maybeGood || unfinished
 		return !isNeeded && slices.Contains(old, other)
+	})
+}
+
+// isCanary reports whether a release has a version that only a canary runs.
+func (s *Stack) isCanary(r *cluster.Release) bool {
+	return slices.ContainsFunc(s.services, func(svc *cluster.Service) bool {
+		spec := specNamed(r.Services, svc.Spec.Name)
+		return svc.HasCanary() && spec != nil && same(declared(*spec).TaskTemplate, declared(svc.Spec).TaskTemplate)
 	})
 }
 

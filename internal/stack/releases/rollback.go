@@ -351,7 +351,10 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	if err := b.keepUploads(old, &spec); err != nil {
 		return err
 	}
-	isRight := sameSpec(old.Spec, spec)
+	if old.HasCanary() {
+		spec.Mode = old.PreviousSpec.Mode // scaling during the canary was no part of its release
+	}
+	isRight := sameSpec(old.Spec, spec) && !old.HasCanary()
 	if isRight {
 		spec = old.Spec
 	} else {
@@ -370,6 +373,7 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 		return b.goesToAnother(p, spec.Name)
 	})
 	specs.Redeploy(b.snap, &next, old, b.now)
+	next.CanarySlots = nil
 	jobs.AfterUpdate(&next, old)
 	if !isRight || !jobs.Is(spec.Mode) && (paused || orchestrator.NeedsRetry(b.snap, old, paused)) {
 		if b.record(&next, old, cluster.UpdateOf(&next)); isRight {

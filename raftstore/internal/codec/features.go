@@ -100,6 +100,7 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Release.Notes": cluster.FeatureNotes,
 
 	"cluster.Service.CountInFile": cluster.FeatureCountInFile,
+	"cluster.Service.CanarySlots": cluster.FeatureCanary,
 
 	"cluster.Service.WaitsForData": cluster.FeatureAllData,
 	"cluster.Task.DataID":          cluster.FeatureAllData,

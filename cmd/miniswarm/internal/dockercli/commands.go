@@ -105,6 +105,8 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 			if sub.Name() == "create" {
 				runBefore(sub, keepEmptyEntrypoint)
 				runBefore(sub, limitEnvFiles)
+			} else {
+				addCanaryFlag(rc, sub)
 			}
 		case "scale":
 			adaptScale(rc, sub)

@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
+	"github.com/docker/cli/cli/streams"
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
@@ -46,6 +48,14 @@ func (c *recordingCLI) StartDryRun(cmd *cobra.Command) bool {
 	c.mute = true
 	c.recorder().plan = &dryrun.Request{}
 	return true
+}
+
+// Rehearse calls run as a dry run that prints nothing.
+func (c *recordingCLI) Rehearse(run func() error) error {
+	rec, out, errs := c.recorder(), c.out, c.err
+	c.out, c.err, rec.plan = streams.NewOut(io.Discard), streams.NewOut(io.Discard), &dryrun.Request{}
+	defer func() { c.out, c.err, rec.plan = out, errs, nil }()
+	return run()
 }
 
 // PrintPlan asks the daemon for the result of the collected changes, and prints it. For a stack's release, it returns

@@ -99,6 +99,14 @@ func printPausedUpdate(w io.Writer, svc swarm.Service) {
 		fmt.Fprintf(w, "%s: %s\n  To see why:               miniswarm service ps %[1]s\n", name, reason)
 		return
 	}
+	if statuscode.Canary.In(reason) {
+		_, reason, _ = statuscode.Paused.Cut(reason)
+		fmt.Fprintf(w, "%s%s\n"+
+			"  To compare the versions:  miniswarm service stats %[1]s\n"+
+			"  To finish the update:     miniswarm service update %[1]s\n"+
+			"  To cancel it:             miniswarm service rollback %[1]s\n", name, reason)
+		return
+	}
 	what, steps, look := "", "", "ps"
 	switch svc.UpdateStatus.State {
 	case swarm.UpdateStatePaused:

@@ -14,6 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -49,7 +50,8 @@ func forceUpdate(ctx context.Context, cl client.APIClient, name string, warnings
 		return err
 	}
 	// Another update would replace the spec that a rollback returns to.
-	if svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused {
+	// The leader refuses that during a canary.
+	if u := svc.UpdateStatus; u != nil && u.State == swarm.UpdateStatePaused && !statuscode.Canary.In(u.Message) {
 		if svc.JobStatus != nil {
 			return failedJobError(svc)
 		}

@@ -47,6 +47,8 @@ func DeployCommand(dc CLI) *cobra.Command {
 	f := cmd.Flags()
 	f.BoolVar(&opts.RollbackOnFailure, "rollback-on-failure", false,
 		"Roll back to the last successful release if the deployment fails")
+	f.Var(&opts.Canary, "canary",
+		"Give only this many replicas of each changed service the new version, until a deployment without this flag")
 	f.BoolVar(&opts.SendAuth, "with-registry-auth", false, "Send registry authentication details to Swarm agents")
 	f.BoolVar(&opts.Build, "build", false,
 		"Build images even if they already exist")

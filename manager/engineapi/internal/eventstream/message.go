@@ -102,7 +102,7 @@ func addServiceChanges(attributes map[string]string, old, new *cluster.Service) 
 	if last, ok := new.JustScaled(); ok {
 		attributes["autoscale.reason"] = last.Reason
 	}
-	switch a, b := old.UpdateStatus, new.UpdateStatus; {
+	switch a, b := specs.ShownUpdateStatus(old), specs.ShownUpdateStatus(new); {
 	case b == nil:
 	case a == nil:
 		attributes["updatestate.new"] = string(b.State)
