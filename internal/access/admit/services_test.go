@@ -91,3 +91,13 @@ func TestAFailedUpdateReturnsOnlyToWhatTheKeyMaySet(t *testing.T) {
 		}
 	}
 }
+
+// Scaling would add replicas of the stable version.
+func TestAKeyKeepsNoCanaryBesideAnAdministratorsSpec(t *testing.T) {
+	canary := func(s *cluster.Service) { s.CanarySlots = []int{1} }
+	stored := objects{web(image("stored"))}
+	writes{
+		"the key's spec":          {stored, web(canary, previously(web(image("earlier")))), allowed},
+		"an administrator's spec": {stored, web(canary, previously(web(image("earlier"), hostPath))), "PreviousSpec"},
+	}.check(t)
+}

@@ -551,3 +551,10 @@ func TestFailuresFromTheFutureDoNotStopScaling(t *testing.T) {
 		t.Errorf("%d replicas: %s", m.replicas(), m.last.Reason)
 	}
 }
+
+func TestItKeepsAReplicaBesideACanary(t *testing.T) {
+	m := newModel(t, usual, 10)
+	m.update(func(s *cluster.Service) { s.CanarySlots, s.PreviousSpec = []int{1, 2, 3}, new(s.Spec) })
+	m.run(600, 0.2)
+	m.want(Fits, "holds at 4: at the minimum", 4)
+}
