@@ -59,7 +59,7 @@ const (
 	ErrorRateUnjudged ErrorRate = "unjudged" // the new replicas have had too few requests
 	ErrorRateFine     ErrorRate = "fine"     // they are within the limit
 	ErrorRateShared   ErrorRate = "shared"   // they are above it, but so are the old ones
-	ErrorRateAlone    ErrorRate = "alone"    // they are above it, and the old ones have had too few requests
+	ErrorRateAlone    ErrorRate = "alone"    // they are above it, but may warm up, or there is no comparison
 	ErrorRateWorse    ErrorRate = "worse"    // they exceed the old ones by more than the limit
 )
 

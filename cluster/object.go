@@ -222,7 +222,13 @@ type Service struct {
 	CountInFile bool `json:",omitempty"`
 	// CanarySlots is empty, or has the only slots that run Spec. See [Service.ForSlot].
 	CanarySlots []int `json:",omitempty"`
+	// RejectedVersions has the spec versions of the tasks that have exceeded the error rate limit, in ascending order.
+	// They get traffic only while no other replica serves.
+	RejectedVersions []uint64 `json:",omitempty"`
 }
+
+// FeatureRejectedVersions is needed of managers that store [Service.RejectedVersions].
+var FeatureRejectedVersions = Feature{Level: 10, Name: "taking the traffic from a rejected version"}
 
 // FeatureCountInFile is needed of managers that store [Service.CountInFile].
 var FeatureCountInFile = Feature{Level: 10, Name: "recording that a Compose file has a replica count"}

@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -171,6 +172,7 @@ func (m *Manager) runOrchestrator(ctx context.Context, d *dispatcher.Dispatcher)
 			ended:     m.endPass,
 			observer:  m.observe,
 		}
+		l.planner.Tallies = func(serviceID string) map[uint64][]usage.Tally { return talliesOf(m.Usage, serviceID) }
 		m.certificates.Wake() // for what has changed without a watch
 		err := l.run(ctx, watch.Start)
 		watch.Close()

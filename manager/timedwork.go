@@ -1,9 +1,12 @@
 package manager
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
+
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
@@ -58,7 +61,8 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 		}
 		for _, svc := range evaluateErrorRates(snap, m.Usage, now) {
 			if err := commit(cluster.UpdateOf(svc)); err == nil {
-				m.cfg.Logger.Info("update judged by requests", "service", svc.Spec.Name, "result", svc.UpdateStatus.Message)
+				m.cfg.Logger.Info("update judged by requests", "service", svc.Spec.Name,
+					"result", cmp.Or(svc.UpdateStatus, &swarm.UpdateStatus{}).Message, "rejected", svc.RejectedVersions)
 			} else if worthWarning(err) {
 				m.cfg.Logger.Warn("judgement of update not confirmed", "service", svc.Spec.Name, "err", err, "todo", todo)
 			}

@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
@@ -27,6 +28,7 @@ type draft struct {
 	services map[string]*service
 
 	confirmed    outcome.Confirmed
+	tallies      func(serviceID string) map[uint64][]usage.Tally
 	historyLimit int
 	slotTasks    []*cluster.Task // a buffer of reconcileSlot
 
@@ -84,6 +86,7 @@ func newDraft(p *Planner, snap *cluster.Snapshot, ids cluster.IDs) *draft {
 		services:      p.services,
 		historyLimit:  p.historyLimit,
 		confirmed:     p.Confirmed,
+		tallies:       p.Tallies,
 		ids:           ids,
 		serviceCopies: make(map[*service]*cluster.Service),
 		patches:       make(map[string]*patch),

@@ -69,6 +69,25 @@ func (x *pass) extrasBeforeUpdate(s *service) (mayAdvance bool) {
 	return true
 }
 
+// extrasHolds reports whether an update waits for its new replicas to stop failing requests. The end of that changes
+// the service, and so causes a pass.
+func extrasHolds(s *service) bool { return errorrate.IsHeld(s.obj) }
+
+// extrasKeepsOld reports whether a slot's outdated task keeps running although its successor could take over, because
+// the new version may fail its requests.
+func extrasKeepsOld(tx *draft, sl *slot) bool {
+	if !errorrate.ByDefault(&sl.obj.Service) {
+		return false
+	}
+	keeps := errorrate.IsHeld(sl.obj) ||
+		tx.tallies != nil && errorrate.KeepsLast(tx.snap, sl.obj, tx.tallies(sl.id), tx.now)
+	if keeps {
+		const poll = 100 * time.Millisecond // a report of requests causes no pass
+		sl.wakeAt(tx.now.Add(poll))
+	}
+	return keeps
+}
+
 // extrasDelay extends an update's delay until requests have shown how the new task responds, if its error rate counts.
 func extrasDelay(s *service, delay time.Duration) time.Duration {
 	if s.rollingBack() {

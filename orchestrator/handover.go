@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
+	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
 )
 
@@ -64,6 +65,11 @@ func stopReplaced(tx *draft, sl *slot) {
 		}
 		outdated := tx.outdated(sl.service, old)
 		switch takesOver := takesOver(tx, sl, next, old); {
+		case outdated && old.Running() && next.Running() && errorrate.Failed(sl.obj):
+			stopTask(tx, sl, slices.Index(sl.tasks, next), Update,
+				"its version has exceeded the error rate limit, so the old task keeps running")
+			return
+		case takesOver && outdated && old.Running() && extrasKeepsOld(tx, sl):
 		case takesOver && outdated && stopCausesDowntime(old, next):
 			sl.leaving = old // that depends on the other slots too, see stopDue
 		case takesOver, !outdated && next.Replaces != old.ID:

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
@@ -27,6 +28,8 @@ type Options struct {
 type Planner struct {
 	// Confirmed tells until when the next pass knows the states of each node's tasks. If it is nil, all are current.
 	Confirmed outcome.Confirmed
+	// Tallies returns the latest requests of a service, as [usage.History.Tallies] does. If it is nil, there are none.
+	Tallies func(serviceID string) map[uint64][]usage.Tally
 
 	nodeIndex
 	clock     clock

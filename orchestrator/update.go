@@ -75,7 +75,7 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 	delayed, delayEnd := delayedWorkers(tx, s, extrasDelay(s, config.Delay))
 	working := starting + delayed
 	allReplaced := s.outdated.Len() == 0 && working == 0 && retries.all == 0
-	if allReplaced && s.updating() && s.hasStartedTask() {
+	if allReplaced && s.updating() && s.hasStartedTask() && !extrasHolds(s) {
 		end := extrasMonitorEnd(tx, s, monitorEnd(tx, s, config))
 		if tx.now.Before(end) { // the last tasks may still fail
 			tx.timers.set(timer, end)
@@ -87,8 +87,8 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 	}
 	tx.timers.set(timer, earlier(retries.end, delayEnd))
 	mayContinue := reportProgress(tx, s, pc, retries) // the first report begins the update
-	if !mayContinue {
-		return // new tasks would get no ports or addresses, or can never get a node
+	if !mayContinue || extrasHolds(s) {
+		return // new tasks would get no ports or addresses, can never get a node, or might fail their requests
 	}
 	workers := int(min(config.Parallelism, math.MaxInt32))
 	if workers == 0 { // no limit

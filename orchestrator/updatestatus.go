@@ -69,11 +69,11 @@ func completeUpdate(tx *draft, s *service) {
 		if details.RolledBack {
 			status.Message += ": " + s.obj.UpdateStatus.Message
 		}
-	} else if errorrate.IsEvaluated(&s.obj.Service) {
+	} else if errorrate.IsEvaluated(&s.obj.Service) && errorrate.IsSet(&s.obj.Spec) {
 		details.ErrorRate = cmp.Or(details.ErrorRate, cluster.ErrorRateUnjudged) // no leader may have evaluated it
 		status.Message += "; " + statuscode.NoteOn(details.ErrorRate)
 	} else {
-		details.ErrorRate = "" // the limit was taken away during the update
+		details.ErrorRate = "" // the default limit reports only failures, or the limit was taken away
 	}
 	statuscode.SetUpdate(tx.snap, tx.editService(s), status, details)
 	tx.record(Decision{Kind: Update, ServiceID: s.id, Reason: status.Message})

@@ -78,8 +78,8 @@ type MeshService struct {
 	Hold bool `json:",omitempty"`
 	// Queue is set for the part of a hold in which no replica runs. Nodes then keep the SYNs of those connections.
 	Queue bool `json:",omitempty"`
-	// ComparesVersions is set during an update with an error rate limit. Reverse proxies then eject no hung replica,
-	// because the limit needs its errors.
+	// ComparesVersions is set during an update whose user has set an error rate limit. Reverse proxies then eject no
+	// hung replica, because the limit needs its errors.
 	ComparesVersions bool `json:",omitempty"`
 	// Backends are sorted by task id.
 	Backends []Backend
@@ -125,6 +125,9 @@ type Backend struct {
 	// names. With Inside, the names and virtual IPs of its service lead to it too.
 	Listed bool `json:",omitempty"`
 	Inside bool `json:",omitempty"`
+	// OnTrial is set for the new replicas of an update with the default error rate limit. While they fail every request,
+	// reverse proxies send them only a few.
+	OnTrial bool `json:",omitempty"`
 	// Own has the ports, networks and aliases that the replica was started with, or is nil if they match its
 	// MeshService.
 	Own *Endpoints `json:",omitempty"`
@@ -198,7 +201,7 @@ type BackendAddr struct{ NetworkID, Addr string }
 // Equal reports whether all fields are equal.
 func (b Backend) Equal(o Backend) bool {
 	return b.TaskID == o.TaskID && b.NodeID == o.NodeID && b.Addr == o.Addr && b.Draining == o.Draining &&
-		b.Listed == o.Listed && b.Inside == o.Inside &&
+		b.Listed == o.Listed && b.Inside == o.Inside && b.OnTrial == o.OnTrial &&
 		slices.Equal(b.Networks, o.Networks) && slices.Equal(b.Names, o.Names) && b.Own.Equal(o.Own) &&
 		b.IPv6 == o.IPv6 && b.Slot == o.Slot && b.ExposedPort == o.ExposedPort &&
 		slices.Equal(b.OwnDomains, o.OwnDomains) && slices.Equal(b.GuardedPorts, o.GuardedPorts)

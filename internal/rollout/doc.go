@@ -9,7 +9,7 @@
 //     recognizes the services of a replicated store, which orchestrator/members.go updates one at a time.
 //  3. readiness says what a new replica must do: meet the baseline that manager/dispatcher/baselines.go has observed.
 //     The dispatcher sends that to the node, and agent/docker/readiness.go checks it with the HTTP client probe.
-//  4. errorrate compares real requests, if the user has set a limit. manager/errorrate.go stores the result.
+//  4. errorrate compares the real requests of a domain. manager/errorrate.go stores the result.
 //  5. internal/stack/domaincheck compares all domains of the stack afterward, because a backend can break a site.
 //  6. outcome has the crash rule, and says whether the rollout has succeeded or failed, both to the waiting command
 //     (internal/client/converge) and to the history of a stack (internal/stack/releases).

@@ -285,7 +285,7 @@ var (
 	})
 	UpdateMaxErrorRate = add(Setting{
 		Name: "update-max-error-rate", Scope: Service, Label: "miniswarm.update.max-error-rate", Type: Text,
-		Help:  `Fail an update if new replicas raise the domains' HTTP error rate by this much, such as 2%; or "off"`,
+		Help:  `Fail an update if new replicas raise the domains' HTTP error rate by this much (default 50%), or "off"`,
 		Check: checkedBy("miniswarm.update.max-error-rate", parseErrorRate), FromFlag: orOff(parseErrorRate),
 	})
 )

@@ -30,7 +30,7 @@ func domainsOf(s *cluster.Service) serviceDomains {
 
 // addDomains adds the domains to the service's routing table entry.
 func (d *serviceDomains) addDomains(s *protocol.MeshService) {
-	s.ComparesVersions = len(d.list) > 0 && errorrate.IsEvaluated(&d.obj.Service)
+	s.ComparesVersions = len(d.list) > 0 && errorrate.IsEvaluated(&d.obj.Service) && errorrate.IsSet(&d.obj.Spec)
 	if s.Domains, s.Guarded = d.list, d.restricted; d.restricted {
 		s.Domains = nil
 		for _, listed := range d.list {
@@ -39,11 +39,12 @@ func (d *serviceDomains) addDomains(s *protocol.MeshService) {
 	}
 }
 
-// addPorts adds the ports at which a task serves the domains to its routing table entry.
+// addPorts adds the ports at which a task serves the domains to its routing table entry, and whether it is on trial.
 func (d *serviceDomains) addPorts(b *protocol.Backend, t *cluster.Task) {
 	if len(d.list) == 0 {
 		return
 	}
+	b.OnTrial = t.Running() && t.SpecVersion == d.obj.SpecVersion && errorrate.ByDefault(&d.obj.Service)
 	exposed := protocol.ExposedPortsOf(t)
 	own, known := d.own[t.SpecVersion.Index]
 	if !known {

@@ -125,3 +125,39 @@ func TestProxiesLearnWhileAnUpdateComparesVersions(t *testing.T) {
 		}
 	})
 }
+
+func TestARejectedVersionServesOnlyWithoutAGoodReplica(t *testing.T) {
+	inWorld(t, func(w *world) {
+		edit := func(id string, change func(*cluster.Task)) {
+			task := *w.store.Snapshot().Task(id)
+			change(&task)
+			w.commit(cluster.UpdateOf(&task))
+		}
+		reject := func(versions ...uint64) {
+			w.editWeb(func(s *cluster.Service) {
+				s.Spec.Labels, s.RejectedVersions = map[string]string{cluster.LabelDomain: "a.test:80"}, versions
+			})
+		}
+		w.run("good", "n1")
+		w.run("bad", "n1")
+		edit("bad", func(task *cluster.Task) { task.SpecVersion.Index = 7 })
+		agent := w.connect("n1")
+		defer agent.close()
+		check := func(when, want string) {
+			if got := agent.served(); got != want {
+				w.t.Errorf("%s: %q, want %q", when, got, want)
+			}
+			anew := newMeshTable(w.store.Snapshot()).current.Service(webService)
+			if anew.Backend("bad").Draining == strings.Contains(want, "bad") {
+				w.t.Errorf("%s: the next leader has %+v", when, anew.Backends)
+			}
+		}
+		reject(7)
+		check("rejected", "a.test: good/80")
+		reject()
+		check("accepted", "a.test: bad/80 good/80")
+		reject(7)
+		edit("good", func(task *cluster.Task) { task.DesiredState = swarm.TaskStateShutdown })
+		check("without a good replica", "a.test: bad/80")
+	})
+}

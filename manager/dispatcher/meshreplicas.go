@@ -1,6 +1,8 @@
 package dispatcher
 
 import (
+	"slices"
+
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -11,8 +13,9 @@ import (
 )
 
 // This file decides which tasks are backends in the routing table, and which of them get new connections. A replica is
-// suspect if its node has missed heartbeats or is Down, and is then used only if no other replica serves. A task is
-// unproven if its container has run for a few seconds, but has not passed its readiness check.
+// suspect if its node has missed heartbeats or is Down, or if the error rate limit has rejected its version. It is then
+// used only if no other replica serves. A task is unproven if its container has run for a few seconds, but has not
+// passed its readiness check.
 
 // replica is a running task with an address. A replica that is stopping gets no new connections, but keeps those it
 // has until it ends, so that requests complete. A starting task that is unproven counts as a suspect replica.
@@ -77,13 +80,14 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, avoids func(*p
 	} else if b.Addr == "" {
 		return
 	}
+	rejected := slices.Contains(s.obj.RejectedVersions, t.SpecVersion.Index)
 	s.replicas[id] = &replica{
 		backend:  b,
 		task:     t,
 		group:    s.groupOf(taskEndpoints(t, s.obj)),
 		slot:     t.SlotName(),
 		stopping: stopping(t) && !down,
-		suspect:  avoids(&b) || down || readiness.Unproven(t),
+		suspect:  avoids(&b) || down || readiness.Unproven(t) || rejected,
 		starting: isStarting(t),
 		founding: isStarting(t) && old != nil && old.founding,
 

@@ -22,6 +22,7 @@ type meshService struct {
 	store    []string
 	domains  serviceDomains
 	replicas map[string]*replica // by task id
+	rejected []uint64            // the service's RejectedVersions when the replicas were read
 	groups   []*replicaGroup
 	kept     []publishedPort // ports that only its old replicas still publish; see portClaims
 	// serving counts the replicas that are not starting, stopping or suspect (as on an unreachable node). If there are

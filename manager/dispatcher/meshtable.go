@@ -241,6 +241,9 @@ func (m *meshTable) advance(snap *cluster.Snapshot) *protocol.Mesh {
 			continue
 		}
 		tasks[id] = append(tasks[id], s.stoppedEarly(snap)...)
+		if !slices.Equal(s.rejected, s.obj.RejectedVersions) {
+			s.rejected, tasks[id] = s.obj.RejectedVersions, slices.AppendSeq(tasks[id], maps.Keys(s.replicas))
+		}
 		slices.Sort(tasks[id])
 		for _, taskID := range tasks[id] {
 			s.readTask(taskID, snap, m.avoids)

@@ -136,7 +136,7 @@ func TestAttachedContainersHaveNames(t *testing.T) {
 		}
 		a.report("attached", swarm.TaskStateRunning)
 		const want = "mine[{back-network  [alias] {  }}] " +
-			"[{attached n1  [{back-network 10.0.1.9}] [mine] false false false <nil>   0 [] []}] 0"
+			"[{attached n1  [{back-network 10.0.1.9}] [mine] false false false false <nil>   0 [] []}] 0"
 		if got := knows(a); got != want {
 			t.Errorf("while it runs: %s, want %s", got, want)
 		}

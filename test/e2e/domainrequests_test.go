@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -126,4 +128,61 @@ func (c *domainLab) slowRequest(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// failingPosts releases a version that serves its front page but fails every POST, with the default error rate limit.
+func (c *domainLab) failingPosts(t *testing.T) {
+	const perSecond, mostFailures = 24, 40
+	c.allowSilence(t)
+	c.miniswarm(t, "vm1", "service", "create", "--name", "model", "--domain", "model.test:8000", "--replicas", "4",
+		"--log-driver", "none", c.witness+":1")
+	defer c.miniswarm(t, "vm1", "service", "rm", "model")
+	var clients []domainClient
+	for _, host := range []string{"vm2", "vm3"} {
+		client := newDomainClient(t, "model.test", c.addr(host, 443), c.roots, keptHTTP2)
+		eventually(t, host+" serves the domain", stepTimeout, func() error { _, err := client.get(); return err })
+		clients = append(clients, client)
+	}
+
+	ctx, stop := context.WithCancel(t.Context())
+	var visitors sync.WaitGroup
+	defer visitors.Wait()
+	defer stop()
+	var failures, successesInARow atomic.Int64
+	visitors.Go(func() {
+		for n := 0; retry.Sleep(ctx, time.Second/perSecond); n++ {
+			visitors.Go(func() {
+				if clients[n%len(clients)].visit(ctx, http.MethodPost, "/", stepTimeout) == nil {
+					successesInARow.Add(1)
+				} else {
+					failures.Add(1)
+					successesInARow.Store(0)
+				}
+			})
+		}
+	})
+	awaitSuccesses := func() {
+		successesInARow.Store(0)
+		eventually(t, "requests succeed", stepTimeout, func() error {
+			if n := successesInARow.Load(); n < 4*perSecond {
+				return fmt.Errorf("only %d in a row", n)
+			}
+			return nil
+		})
+	}
+	for _, flags := range [][]string{nil, {"--update-order", "start-first", "--update-parallelism", "2"}} {
+		awaitSuccesses()
+		failures.Store(0)
+		out, err := c.tryMiniswarm(t, "vm1",
+			slices.Concat([]string{"service", "update", "-q", "--env-add", "BROKEN=visitors"}, flags, []string{"model"})...)
+		if err == nil || !strings.Contains(out+err.Error(), "paused because the new replicas answer worse") {
+			t.Fatalf("%v: the update has ended with %v: %s", flags, err, out)
+		}
+		awaitSuccesses()
+		c.miniswarm(t, "vm1", "service", "rollback", "-q", "model")
+		t.Logf("%v: %d requests have failed: %v", flags, failures.Load(), err)
+		if n := failures.Load(); n > mostFailures {
+			t.Errorf("%v: %d requests have failed", flags, n)
+		}
+	}
 }

@@ -34,6 +34,7 @@ func TestDomains(t *testing.T) {
 		{"a wrong port", c.wrongPort},
 		{"updates and scaling", c.updateAndScale},
 		{"a version that answers with errors", c.badResponses},
+		{"a version that fails its POSTs", c.failingPosts},
 		{"a version that hangs", c.hangingResponses},
 		{"a slow request", c.slowRequest},
 		{"an only replica without a health check", c.onlyReplica},

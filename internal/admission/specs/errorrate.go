@@ -29,7 +29,7 @@ func errorRateWarnings(spec swarm.ServiceSpec) []string {
 // ErrorRateNotes tells the user of a dry run how the update's error rate will be evaluated.
 func ErrorRateNotes(spec swarm.ServiceSpec) []string {
 	limit, hasLimit := errorrate.Limit(&spec)
-	if !hasLimit {
+	if !hasLimit || !errorrate.IsSet(&spec) {
 		return nil
 	}
 	return []string{fmt.Sprintf("an update watches each new replica for %s, and fails if the error rate is more than %s "+

@@ -126,7 +126,7 @@ var (
 	ErrorRateExceeded = code("because the new replicas answer worse: %s", `because the new replicas answer worse`)
 	ErrorRateFine     = code("error rate: within the limit", `error rate: within the limit`)
 	ErrorRateShared   = code("error rate: high in old and new replicas alike", `error rate: high in old and new`)
-	ErrorRateAlone    = code("error rate: high in new replicas, nothing to compare with", `error rate: high in new`)
+	ErrorRateAlone    = code("error rate: high in new replicas", `error rate: high in new`)
 	ErrorRateUnjudged = code("error rate: not judged, too few requests", `error rate: not judged`)
 )
 

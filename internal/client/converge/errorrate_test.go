@@ -20,7 +20,7 @@ func TestCommandsAwaitTheErrorRate(t *testing.T) {
 		"had too few requests": {State: swarm.UpdateStateCompleted, Message: statuscode.ErrorRateUnjudged.Text()},
 		"old and new replicas": {State: swarm.UpdateStateCompleted, Message: statuscode.ErrorRateShared.Text()},
 		"fail more requests":   {State: swarm.UpdateStateCompleted, Message: statuscode.ErrorRateAlone.Text()},
-		"still get requests":   {State: swarm.UpdateStatePaused, Message: "update paused " + worse},
+		"no old one is left":   {State: swarm.UpdateStatePaused, Message: "update paused " + worse},
 		"rolled back " + worse: {State: swarm.UpdateStateRollbackCompleted, Message: "update rolled back " + worse},
 	} {
 		// The replica is steady long before the update ends.

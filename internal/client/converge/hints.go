@@ -70,10 +70,10 @@ func (w Waiter) nextStep(svc swarm.Service, t swarm.Task, err error) string {
 	case w.FailFast:
 		return w.acceptHint(svc, t)
 	case failsRequests && w.OfRelease: // a release ends with its own advice
-		return "The new replicas still get requests."
+		return "The new replicas get requests only if no old one is left."
 	case failsRequests:
-		return "The new replicas still get requests. Roll back with 'miniswarm service rollback " + name +
-			"', or fix the cause and update again; --update-max-error-rate off accepts them."
+		return "The new replicas get requests only if no old one is left. Roll back with 'miniswarm service rollback " +
+			name + "', or fix the cause and update again; --update-max-error-rate off accepts them."
 	case isPaused && !w.OfRelease:
 		return "Fix the cause and update again, or roll back with 'miniswarm service rollback " + name + "'."
 	case exitedCleanly(t), statuscode.WaitsForVolume.In(t.Status.Err): // more time would not help

@@ -76,7 +76,7 @@ func (f *trackedService) observe(svc swarm.Service, tasks []swarm.Task, result o
 	case len(f.Awaited) > 0:
 		f.status += "; other services wait until it " + conditionText[f.Awaited[0].Condition]
 		return false, nil
-	case errorrate.IsEvaluated(&svc):
+	case errorrate.IsAwaited(&svc):
 		f.status += "; watching the error rate"
 	case result.State == outcome.Succeeded && f.awaitsRemovedReplicas(tasks, time.Now()):
 		f.status += "; stopping the removed replicas"

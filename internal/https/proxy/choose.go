@@ -115,7 +115,7 @@ func (r *route) leastBusy(tried map[*replica]bool, now time.Time) *replica {
 		switch {
 		case m.avoided(now):
 			load += avoided
-		case r.stallOf(m.replica, now).awaitsTrial(now):
+		case r.stallOf(m.replica, now).awaitsTrial(now), m.rests(now):
 			load += ejected
 		case m.failing.Load() && r.picks-m.picked < n:
 			// A replica that fails at once never has an open request, and would get them all. It still gets its
@@ -138,6 +138,9 @@ func (r *route) leastBusy(tried map[*replica]bool, now time.Time) *replica {
 	r.next, m.picked = best+1, r.picks
 	m.open.Add(1)
 	r.stallOf(m.replica, now).noteChosen(now)
+	if m.onTrial.Load() {
+		m.service.trial.noteChosen(now)
+	}
 	return m.replica
 }
 

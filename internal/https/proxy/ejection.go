@@ -28,6 +28,7 @@ type serviceHistory struct {
 	byTarget, byResource responseTimes
 	requests             atomic.Int64
 	lastNewHang          atomic.Pointer[time.Time] // of a replica that had no stall; set before any has one
+	trial                trial
 }
 
 // stall is a period in which a replica's requests hang, and it responds to none.

@@ -127,6 +127,7 @@ func (p *Proxy) Apply(t Table) error {
 			p.replicas[key] = r
 		}
 		r.listed = true
+		r.onTrial.Store(listed.OnTrial)
 		serving[r] = serving[r] || listed.serves()
 		unreachable[r] = unreachable[r] || listed.Unreachable
 		return r

@@ -32,6 +32,7 @@ type replica struct {
 
 	open          atomic.Int64
 	failing       atomic.Bool               // at least two of the last eight requests were errors
+	onTrial       atomic.Bool               // see trial
 	unreachableAt atomic.Pointer[time.Time] // when it could not be reached; nil after a response
 	lastResponse  atomic.Pointer[time.Time] // when its last response began
 	draining      atomic.Pointer[time.Time] // since when it drains; nil if it does not
@@ -70,6 +71,9 @@ func (r *replica) avoided(now time.Time) bool {
 
 // count records a request that has got a response or has failed.
 func (r *replica) count(took time.Duration, failed bool) {
+	if r.onTrial.Load() {
+		r.service.trial.noteResult(failed)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.counts.Requests++

@@ -51,6 +51,8 @@ type Replica struct {
 	Draining bool `json:",omitempty"`
 	// Unreachable is set while its node is taken for dead. Its open requests end, and are repeated where that is safe.
 	Unreachable bool `json:",omitempty"`
+	// OnTrial is as in protocol.Backend.
+	OnTrial bool `json:",omitempty"`
 }
 
 // Site has what TLS needs for one domain name.

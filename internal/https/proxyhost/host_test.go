@@ -394,12 +394,13 @@ func TestRoutesOf(t *testing.T) {
 		Domains: []cluster.Domain{{Name: "a.test"}, {Name: "b.test", Path: "/p", Port: 81}},
 		Backends: []protocol.Backend{
 			{TaskID: "1", NodeID: "dead", Addr: "10.0.0.1", ExposedPort: 80, Slot: "s.1"},
-			{TaskID: "2", NodeID: "n", Addr: "10.0.0.2", Draining: true},
+			{TaskID: "2", NodeID: "n", Addr: "10.0.0.2", Draining: true, OnTrial: true},
 			{TaskID: "3", NodeID: "n", ExposedPort: 80},
 		},
 	}}, map[string]bool{"dead": true})
-	const want = "[{a.test  s true false true [{1 10.0.0.1:80 s.1 false true}] false []} " +
-		"{b.test /p s true false true [{1 10.0.0.1:81 s.1 false true} {2 10.0.0.2:81  true false}] false []}]"
+	const want = "[{a.test  s true false true [{1 10.0.0.1:80 s.1 false true false}] false []} " +
+		"{b.test /p s true false true [{1 10.0.0.1:81 s.1 false true false} " +
+		"{2 10.0.0.2:81  true false true}] false []}]"
 	if got := fmt.Sprint(routes); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

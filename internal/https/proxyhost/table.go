@@ -118,7 +118,7 @@ func routesOf(services []protocol.MeshService, unreachable map[string]bool) (rou
 				if addr, err := netip.ParseAddr(b.Addr); err == nil && port != 0 {
 					r.Replicas = append(r.Replicas, proxy.Replica{
 						TaskID: b.TaskID, Addr: netip.AddrPortFrom(addr, port), Slot: b.Slot,
-						Draining: b.Draining, Unreachable: unreachable[b.NodeID],
+						Draining: b.Draining, Unreachable: unreachable[b.NodeID], OnTrial: b.OnTrial,
 					})
 				}
 			}

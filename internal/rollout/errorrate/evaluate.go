@@ -31,13 +31,20 @@ func Limit(spec *swarm.ServiceSpec) (limit float64, judged bool) {
 		return 0, false
 	}
 	limit, set := settings.MaxErrorRateOf(spec.Labels)
+	if !IsSet(spec) {
+		// Turning the ready timeout off is the way to deploy a version that fails on purpose.
+		limit, set = defaultLimit, settings.ReadyTimeoutOf(spec.Labels) > 0
+	}
 	action := cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{}).FailureAction
 	return limit, set && action != swarm.UpdateFailureActionContinue
 }
 
-// Watch returns for how long an update waits after it has started a replica, 0 if it is not evaluated.
+// IsSet reports whether the user has chosen a limit, or turned it off. Otherwise the rules of default.go apply.
+func IsSet(spec *swarm.ServiceSpec) bool { return spec.Labels[settings.UpdateMaxErrorRate.Label] != "" }
+
+// Watch returns for how long an update waits after it has started a replica, 0 without a limit that [IsSet].
 func Watch(spec *swarm.ServiceSpec) time.Duration {
-	if _, judged := Limit(spec); !judged {
+	if _, judged := Limit(spec); !judged || !IsSet(spec) {
 		return 0
 	}
 	return max(cmp.Or(cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, tasktime.DefaultMonitor), MinWatch)
@@ -46,7 +53,11 @@ func Watch(spec *swarm.ServiceSpec) time.Duration {
 // IsEvaluated reports whether a service has an update under way that is evaluated. A rollback is not.
 func IsEvaluated(svc *swarm.Service) bool {
 	u := svc.UpdateStatus
-	return u != nil && u.State == swarm.UpdateStateUpdating && u.StartedAt != nil && Watch(&svc.Spec) > 0
+	if u == nil || u.State != swarm.UpdateStateUpdating || u.StartedAt == nil {
+		return false
+	}
+	_, judged := Limit(&svc.Spec)
+	return judged
 }
 
 // Failed reports whether the service's update is paused because its new replicas exceeded the error rate limit.
@@ -68,37 +79,47 @@ func Evaluate(
 ) Evaluation {
 	limit, _ := Limit(&svc.Spec)
 	newOnes, oldOnes, watched := splitTallies(snap, svc, tallies, now)
-	var new, old Counts
-	if len(newOnes) > 0 {
-		for _, t := range newOnes {
-			new = new.plus(t)
-		}
-		old = baseline(oldOnes, newOnes[0].Time, max(new.Requests, 4*enough(limit)))
-	}
+	new, old := counts(limit, newOnes, oldOnes)
 	was, result := statuscode.UpdateOf(svc).ErrorRate, cluster.ErrorRateUnjudged
-	switch Compare(limit, new, old) {
-	case Worse:
-		return Evaluation{Result: cluster.ErrorRateWorse, Failure: statuscode.ErrorRateExceeded.Text(fmt.Sprintf(
-			"%s requests failed, and %s with the old ones; the limit is %s more", new, old, Percent(limit)))}
-	case Fine:
+	switch outcome := Compare(limit, new, old); {
+	case !IsSet(&svc.Spec):
+		result = defaultResult(snap, svc, newOnes, new, old, now)
+	case outcome == Worse:
+		result = cluster.ErrorRateWorse
+	case outcome == Fine:
 		result = cluster.ErrorRateFine
-	case Shared:
+	case outcome == Shared:
 		result = cluster.ErrorRateShared
-	case Alone:
+	case outcome == Alone:
 		result = cluster.ErrorRateAlone
-	case TooFew:
-		if !watched || was != "" { // an earlier leader knew more
-			return Evaluation{}
-		}
+	case outcome == TooFew && (!watched || was != ""): // an earlier leader knew more
+		result = was
 	}
-	if result == was {
+	switch result {
+	case was:
 		return Evaluation{}
+	case cluster.ErrorRateWorse:
+		return Evaluation{Result: result, Failure: statuscode.ErrorRateExceeded.Text(fmt.Sprintf(
+			"%s requests failed, and %s with the old ones; the limit is %s more", new, old, Percent(limit)))}
+	case "":
+		return Evaluation{Message: statuscode.InProgress.Text("update")}
 	}
 	message, note := svc.UpdateStatus.Message, statuscode.NoteOn(result)
 	if before, _, waits := statuscode.UpdateWaits.Cut(message); waits {
 		note += "; " + strings.TrimPrefix(message[len(before):], "; ")
 	}
 	return Evaluation{Result: result, Message: note}
+}
+
+// counts adds up the tallies of the new replicas, and those of the old ones that they are compared with.
+func counts(limit float64, newOnes, oldOnes []usage.Tally) (new, old Counts) {
+	if len(newOnes) == 0 {
+		return new, old
+	}
+	for _, t := range newOnes {
+		new = new.plus(t)
+	}
+	return new, baseline(oldOnes, newOnes[0].Time, max(new.Requests, 4*enough(limit)))
 }
 
 func (c Counts) plus(t usage.Tally) Counts {

@@ -149,7 +149,7 @@ func Evaluate(rollout Rollout) Result {
 		}
 	case update.State == swarm.UpdateStateRollbackStarted && !r.Rollback: // the next command must not interrupt it
 	case r.isHandingOver(): // a request right after the command must get the new version
-	case !errorrate.IsEvaluated(&svc):
+	case !errorrate.IsAwaited(&svc):
 		result.State = Succeeded
 	}
 	return result

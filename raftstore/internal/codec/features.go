@@ -102,6 +102,8 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Service.CountInFile": cluster.FeatureCountInFile,
 	"cluster.Service.CanarySlots": cluster.FeatureCanary,
 
+	"cluster.Service.RejectedVersions": cluster.FeatureRejectedVersions,
+
 	"cluster.Service.WaitsForData": cluster.FeatureAllData,
 	"cluster.Task.DataID":          cluster.FeatureAllData,
 	"cluster.Task.HostData":        cluster.FeatureAllData,
