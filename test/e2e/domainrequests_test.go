@@ -96,7 +96,8 @@ func (c *domainLab) hangingResponses(t *testing.T) {
 }
 
 // slowRequest updates the only replica of a service with default settings, during a request that takes longer than
-// the grace period. A WebSocket stays open, and other visitors are answered meanwhile.
+// the grace period. A WebSocket stays open, and other visitors are answered meanwhile. A later POST waits for the
+// replacement, since the old replica would be killed with it.
 func (c *domainLab) slowRequest(t *testing.T) {
 	c.allowSilence(t)
 	c.miniswarm(t, "vm1", "service", "create", "-d", "--name", "report", "--domain", "report.test:8000",
@@ -113,6 +114,11 @@ func (c *domainLab) slowRequest(t *testing.T) {
 
 	c.miniswarm(t, "vm1", "service", "update", "-d", "--env-add", "VERSION=next", "report")
 	other := newDomainClient(t, "report.test", c.addr("vm2", 443), c.roots, notKept)
+	late := make(chan error, 1)
+	go func() {
+		retry.Sleep(t.Context(), 8*time.Second) // well within the drain
+		late <- other.visit(t.Context(), http.MethodPost, "/slow/?25s", 2*stepTimeout)
+	}()
 	for len(slow) == 0 && retry.Sleep(t.Context(), 100*time.Millisecond) {
 		if _, err := other.get(); err != nil && len(slow) == 0 {
 			t.Fatalf("a visitor during the slow request: %v", err)
@@ -120,6 +126,9 @@ func (c *domainLab) slowRequest(t *testing.T) {
 	}
 	if err := <-slow; err != nil {
 		t.Errorf("the slow request: %v", err)
+	}
+	if err := <-late; err != nil {
+		t.Errorf("the request during the drain: %v", err)
 	}
 	eventually(t, "the new version answers", stepTimeout, func() error {
 		a, err := other.get()

@@ -36,6 +36,7 @@ type delivery struct {
 	failures    int               // for which the request may be to blame
 	began       time.Time         // when it first failed or found no replica
 	timeoutFrom time.Time         // the start of its retry timeout: began, unless it was held
+	drainWait   time.Duration     // for which it was held while the old replica was still there
 	held        bool              // it has a place in Proxy.held
 }
 
@@ -77,14 +78,16 @@ func (d *delivery) run(options upstream.Options) {
 			return
 		}
 		to, late := route.choose(d.client, d.tried, now), false
-		if to == nil {
+		// In a handover, a request that could not be repeated waits for the replacement.
+		if to == nil && (req.Repeatable() || !route.listed.Handover) {
 			to, late = route.chooseDraining(d.tried, now.Add(-d.proxy.limits.lastResort)), true
 		}
 		awaited := route.awaitsSuccessor(now, d.proxy.limits.handover)
 		if to == nil {
 			d.pause(rs, route)
 		} else if d.attempt(&exchange{
-			req: req, to: to, target: targetOf(d.r), resource: resourceOf(d.r, route.bySource), began: now, late: late,
+			req: req, to: to, target: targetOf(d.r), resource: resourceOf(d.r, route.bySource), began: now,
+			late: late, repeatable: req.Repeatable(),
 		}, awaited) {
 			return
 		}
@@ -93,7 +96,7 @@ func (d *delivery) run(options upstream.Options) {
 			d.timeoutFrom = d.began
 		}
 		if awaited || d.held && route.listed.Handover {
-			d.hold()
+			d.hold(len(route.draining) > 0)
 		}
 	}
 }

@@ -12,16 +12,16 @@ import (
 
 // exchange is one request at one replica, from its sending to the end of the response.
 type exchange struct {
-	req      *upstream.Request
-	to       *replica
-	target   uint64
-	resource uint64
-	began    time.Time
-	// late is set if the replica was already draining. Draining does not wait for such requests, or it might never end.
-	late      bool
-	responded atomic.Bool // the response headers have arrived
-	counted   atomic.Bool
-	hung      atomic.Bool // see noteUnanswered
+	req        *upstream.Request
+	to         *replica
+	target     uint64
+	resource   uint64
+	began      time.Time
+	late       bool        // the replica was already draining
+	repeatable bool        // see upstream.Request.Repeatable
+	responded  atomic.Bool // the response headers have arrived
+	counted    atomic.Bool
+	hung       atomic.Bool // see noteUnanswered
 }
 
 // track lists the exchange as open at its replica, until untrack.
@@ -83,5 +83,9 @@ func (e *exchange) countIfHanging(now time.Time) {
 	}
 }
 
-// holdsReplica reports whether a replica that drains has to finish the request before it stops.
-func (e *exchange) holdsReplica() bool { return !e.late && !e.req.Stream() }
+// holdsReplica reports whether a replica that drains has to finish the request before it stops. Steady traffic
+// must not prolong the drain, so it does not wait for a late request that the replacement can still answer.
+func (e *exchange) holdsReplica() bool {
+	canMove := e.late && e.repeatable && !e.responded.Load()
+	return !canMove && !e.req.Stream()
+}

@@ -161,12 +161,15 @@ func TestWhichRequestsHoldADrainingReplica(t *testing.T) {
 		request func(endless io.Reader) *http.Request
 		want    string
 	}{
-		"slow answer":        {get("/?wait=1h"), "[a]"},
-		"download":           {get("/?type=text/csv"), "[a]"},
-		"upload":             {func(b io.Reader) *http.Request { return newRequest("PUT", "/?wait=1h", b) }, "[a]"},
-		"event stream":       {get("/?type=text/event-stream"), "[]"},
+		"slow answer":  {get("/?wait=1h"), "[a]"},
+		"download":     {get("/?type=text/csv"), "[a]"},
+		"upload":       {func(b io.Reader) *http.Request { return newRequest("PUT", "/?wait=1h", b) }, "[a]"},
+		"event stream": {get("/?type=text/event-stream"), "[]"},
+		"events for a POST": {func(io.Reader) *http.Request {
+			return newRequest("POST", "/?type=text/event-stream", strings.NewReader("prompt"))
+		}, "[a]"},
 		"gRPC call":          {unary("/?wait=1h"), "[a]"},
-		"gRPC server stream": {unary("/?type=application/grpc"), "[]"},
+		"gRPC server stream": {unary("/?type=application/grpc"), "[a]"},
 		"gRPC client stream": {func(b io.Reader) *http.Request { return grpcCall("/?wait=1h", b) }, "[]"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -3,6 +3,8 @@ package proxy
 import (
 	"reflect"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
 // This file avoids errors when replacing a single replica: the proxy holds requests, that is, keeps them waiting beyond
@@ -25,8 +27,9 @@ func sameForHandover(a, b Route) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// hold restarts the retry timeout of a request, up to the time limit for a handover.
-func (d *delivery) hold() {
+// hold restarts the retry timeout of a request, up to the time limit for a handover. That limit is for the start of
+// the successor, so the time in which the old replica finishes its requests does not count.
+func (d *delivery) hold(draining bool) {
 	if !d.held {
 		select {
 		case d.proxy.held <- struct{}{}:
@@ -35,7 +38,11 @@ func (d *delivery) hold() {
 			return
 		}
 	}
-	d.timeoutFrom = d.began.Add(min(time.Since(d.began), d.proxy.limits.handover-d.proxy.limits.retryTimeout))
+	waited, limits := time.Since(d.began), d.proxy.limits
+	if draining {
+		d.drainWait = min(waited, domain.FinishLimit)
+	}
+	d.timeoutFrom = d.began.Add(min(waited, d.drainWait+limits.handover-limits.retryTimeout))
 }
 
 // release lets another request be held.

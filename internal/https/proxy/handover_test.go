@@ -56,6 +56,9 @@ func TestHowLongARequestIsHeld(t *testing.T) {
 		"no handover":           {before: func(r *rig) { r.route() }, want: "503 after 5s"},
 		"no successor comes":    {before: func(r *rig) { r.handover() }, want: "503 after 30s"},
 		"the successor is deaf": {before: func(r *rig) { r.handover(refusing("b")) }, want: "503 after 30s"},
+		"the old replica never goes": {before: func(r *rig) {
+			r.handover(Replica{TaskID: "a", Addr: refusing("a").Addr, Draining: true})
+		}, want: "503 after 2m30s"},
 		"the successor fails": {
 			func(r *rig) { r.handover() }, func(r *rig) { r.route() }, "503 after 17s",
 		},
@@ -125,4 +128,47 @@ func TestOnlySoManyRequestsAreHeld(t *testing.T) {
 			synctest.Wait()
 		}
 	})
+}
+
+func TestAPostWaitsWhileTheOnlyReplicaFinishesItsRequests(t *testing.T) {
+	bothVersions(t, func(t *testing.T, version int) {
+		for _, body := range []string{"", "order", strings.Repeat("x", 3<<20)} {
+			inVirtualTime(t, func(t *testing.T, r *rig) {
+				a := r.replica("a", scripted)
+				r.route(a)
+				slow := later(func() string { return r.client(version).post("/?wait=110s", "order") })
+				synctest.Wait()
+				a.Draining = true
+				r.handover(a)
+				held := later(func() string { return r.client(version).post("/", body) })
+				expect(t, r.client(version).get("/"), "200") // pages are still served
+				expect(t, <-slow, "200")
+				synctest.Wait()
+				expect(t, fmt.Sprint(r.Busy()), "[]")
+				r.handover()
+				time.Sleep(29 * time.Second)
+				r.handover(r.saying("b"))
+				expect(t, <-held, "200 b"+body)
+			})
+		}
+	})
+}
+
+func TestWhichLateRequestsHoldADrainingReplica(t *testing.T) {
+	for _, c := range []struct{ method, path, want string }{
+		{"GET", "/?wait=1h", "[]"}, // it is repeated at the replacement
+		{"GET", "/?type=text/csv", "[a]"},
+		{"GET", "/?type=text/event-stream", "[]"},
+		{"POST", "/?wait=1h", "[a]"},
+	} {
+		inVirtualTime(t, func(t *testing.T, r *rig) {
+			a := r.replica("a", scripted)
+			a.Draining = true
+			r.route(a) // no successor is awaited
+			ended := later(func() string { return r.client(2).within(time.Minute, newRequest(c.method, c.path, nil)) })
+			time.Sleep(10 * time.Second)
+			expect(t, fmt.Sprint(c.method, c.path, r.Busy()), c.method+c.path+c.want)
+			<-ended
+		})
+	}
 }

@@ -149,7 +149,7 @@ func (p *Proxy) Apply(t Table) error {
 	return err
 }
 
-// Busy returns the ids of the draining tasks that have requests to finish. Streams and WebSockets do not count.
+// Busy returns the ids of the draining tasks that have requests to finish. See holdsReplica.
 func (p *Proxy) Busy() (tasks []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

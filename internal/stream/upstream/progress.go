@@ -10,10 +10,15 @@ import (
 
 const eventStream = "text/event-stream"
 
-// Stream reports whether the request need not end by itself: a WebSocket, an event stream or a gRPC stream. Any
-// goroutine may call it. gRPC does not say which calls are streams. Other calls send their whole request at once, and
-// end with the beginning of the response.
-func (q *Request) Stream() bool { return q.endless.Load() || q.grpc && q.sending.Load() }
+// Stream reports whether the request need not end by itself, so that its client is prepared to reconnect: a WebSocket,
+// a stream that answers a GET, or a gRPC call that is still sending. A stream that answers a POST is the result of some
+// work, and ends with it. Any goroutine may call Stream.
+func (q *Request) Stream() bool {
+	if q.grpc {
+		return q.sending.Load()
+	}
+	return q.subscribes && q.endless.Load()
+}
 
 // Waits reports whether the client waits for the response headers, and for nothing else. Any goroutine may call it. A
 // long upload never does, because its time is the client's. Nor does a gRPC call without a deadline: it may be a stream
@@ -24,6 +29,7 @@ func (q *Request) Waits() bool { return q.prompt && !q.sending.Load() && !q.endl
 func (q *Request) classify() {
 	r := q.in
 	q.endless.Store(r.Header.Get("Accept") == eventStream && r.Method == http.MethodGet)
+	q.subscribes = safeMethod(r.Method) || q.upgrade != ""
 	q.sending.Store(q.grpc && r.ContentLength != 0)
 	if q.grpc {
 		q.prompt = r.Header.Get("Grpc-Timeout") != ""

@@ -65,8 +65,8 @@ type Request struct {
 	from    *clientBody // nil until the body is read
 
 	// See Stream and Waits.
-	prompt           bool
-	sending, endless atomic.Bool
+	prompt, subscribes bool
+	sending, endless   atomic.Bool
 
 	// Of the last response:
 	status     int
