@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -73,7 +74,7 @@ type runner struct {
 	mu        sync.Mutex              // guards all fields below
 	task      *cluster.Task           // replaced when its desired state changes
 	status    swarm.TaskStatus        // as reported
-	cause     cluster.Cause           // of the task's end
+	cause     cluster.Cause           // of the task's end, or why it takes long
 	listened  bool                    // the container listened on a port for a while before it was healthy
 	removed   bool                    // the task is no longer assigned: stop and remove its container, then end
 	interrupt context.CancelCauseFunc // cancels the step in progress; nil if that must not be interrupted
@@ -254,6 +255,13 @@ func (r *runner) recordSuccess(ctx context.Context, s taskstep.Step) {
 	switch {
 	case s == taskstep.Stop && c.Overdue() != nil:
 		r.fail(c.Overdue()) // later deployments must know that this version has failed
+	case s == taskstep.Stop:
+		r.update(func(st *swarm.TaskStatus) {
+			st.State, st.Message, st.Err, r.cause = state, message, "", ""
+			if kill := c.Killed(); kill != nil {
+				st.Message, r.cause = kill.Status()
+			}
+		})
 	case s == taskstep.Wait && c.FinishedInit(ctx):
 		r.update(func(st *swarm.TaskStatus) {
 			st.State, st.Message, st.Err = state, statuscode.InitFinished.Text(), ""
@@ -365,6 +373,15 @@ func (r *runner) showError(err error) {
 	}
 }
 
+// showStopping shows in the status of a running task how long its process may take to exit.
+func (r *runner) showStopping(grace time.Duration) {
+	if t, st := r.current(); st.State == swarm.TaskStateRunning && !t.Wanted() && !r.isRemoved() {
+		r.update(func(st *swarm.TaskStatus) {
+			st.Message, r.cause = statuscode.Stopping.Text(grace), cluster.CauseStopping
+		})
+	}
+}
+
 // update changes the status and reports it.
 func (r *runner) update(change func(*swarm.TaskStatus)) {
 	r.mu.Lock()
@@ -391,7 +408,7 @@ func (r *runner) describeLocked(st swarm.TaskStatus) protocol.TaskStatus {
 	}
 	details := cluster.StatusDetails{Cause: r.cause, ListensUnhealthy: r.listened && starting}
 	if c != nil && mayGetTraffic(st) {
-		details.ExposedPorts, details.Cause = c.ExposedPorts(), c.Readiness.Cause()
+		details.ExposedPorts, details.Cause = c.ExposedPorts(), cmp.Or(r.cause, c.Readiness.Cause())
 	}
 	st.Message = protocol.ExposedPorts(details.ExposedPorts).Message(st.Message)
 	st.Message = ipv6.Message(st.Message)

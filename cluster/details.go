@@ -38,6 +38,7 @@ const (
 	CauseExited        Cause = "exited"         // the command of a one-off task has run, and its exit code is not 0
 	CauseNodeMemory    Cause = "node-memory"    // the kernel has killed it because its node ran out of memory
 	CauseInitFinished  Cause = "init-finished"  // it has done its work and stays stopped, see [LabelMaybeInit]
+	CauseStopping      Cause = "stopping"       // its process has got the stop signal, and has not exited at once
 	CauseKilled        Cause = "killed"         // it ignored its stop signal, and was killed after its grace period
 	CauseWorkCut       Cause = "work-cut"       // it was shut down before its requests or its signal handler had finished
 )

@@ -112,6 +112,7 @@ func reconcileSlot(tx *draft, s *service, num int, stored []*cluster.Task) {
 		t := tx.planned(t)
 		switch {
 		case t == nil:
+		case t.DesiredState == swarm.TaskStateRemove && showsCutWork(tx, &sl, t):
 		case t.DesiredState == swarm.TaskStateRemove:
 			tx.discardExcept(t, record)
 			sl.keepEarlierRun(tx.planned(t))

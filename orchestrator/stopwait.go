@@ -6,6 +6,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
@@ -73,6 +75,9 @@ func awaitStop(tx *draft, sl *slot, t, old *cluster.Task) bool {
 		return true // a rebalance is not urgent, and a path that nodes share must not get a second writer
 	}
 	deadline := stopOrdered(tx, t, old).Add(stopLimit(tx, sl.service, &old.Spec))
+	if statuscode.CauseOf(old) == cluster.CauseStopping && old.Spec.ContainerSpec.StopGracePeriod == nil {
+		deadline = deadline.Add(tasktime.WorkerGrace) // its node responds, and may have chosen this grace period
+	}
 	if !tx.now.Before(deadline) {
 		return false
 	}
@@ -103,4 +108,21 @@ func stopOrdered(tx *draft, t, before *cluster.Task) time.Time {
 		return tx.clampTime(stored.UpdatedAt)
 	}
 	return tx.clampTime(since)
+}
+
+// cutWorkNotice is how long the record of a removed replica stays if its shutdown has cut work.
+const cutWorkNotice = 30 * time.Second
+
+// showsCutWork reports whether the record of a removed replica stays for now, so that the command that has removed it
+// can read its last status. It wakes the slot when that time ends.
+func showsCutWork(tx *draft, sl *slot, t *cluster.Task) bool {
+	if t.Details == nil || t.Details.Cause != cluster.CauseWorkCut {
+		return false
+	}
+	until := tx.clampTime(tasktime.Reported(t)).Add(cutWorkNotice)
+	if !tx.now.Before(until) {
+		return false
+	}
+	sl.wakeAt(until)
+	return true
 }

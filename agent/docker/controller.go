@@ -27,6 +27,8 @@ type Controller struct {
 	IPv6Changed func()
 	// ListensUnhealthy, if set, is called when the starting container has listened for a while without being healthy.
 	ListensUnhealthy func()
+	// Stopping, if set, is called during Shutdown with the grace period of a process that has not exited at once.
+	Stopping func(grace time.Duration)
 
 	// Readiness has the leader's criteria for when the container is ready. Problem is called with the reason why it is
 	// not. The reason is "" in the first seconds of the wait, and once a running container meets the criteria. Problem
@@ -54,6 +56,7 @@ type Controller struct {
 	extraFiles []File
 	unhealthy  bool // see wasUnhealthy; only steps use it
 	process    mainProcess
+	kill       *Kill // see Killed; only steps use it
 	// createTimedOut means that the engine may still be working on a request for the container. Only steps use it.
 	createTimedOut bool
 	seenStarted    sync.Once

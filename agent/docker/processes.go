@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -124,6 +125,34 @@ func (p *localProcesses) KillAny(containerID string) (found bool, err error) {
 		return false, err
 	}
 	return true, p.Signal(containerID, pid, syscall.SIGKILL)
+}
+
+// signalInspector is an optional part of [Processes].
+type signalInspector interface {
+	// Catches reports whether the container's program has a handler for a signal. pid is its main process.
+	Catches(containerID string, pid int, sig syscall.Signal) bool
+}
+
+// inits are the programs that only pass signals on to their child. The first one is that of "init: true".
+var inits = []string{"docker-init", "tini", "tini-static", "dumb-init", "catatonit"}
+
+func (p *localProcesses) Catches(containerID string, pid int, sig syscall.Signal) bool {
+	if in, _ := p.inContainer(containerID, pid); !in {
+		return false
+	}
+	read := func(name string) string { // a process that has exited has no handler
+		data, _ := os.ReadFile(filepath.Join(p.proc, strconv.Itoa(pid), name))
+		return strings.TrimSpace(string(data))
+	}
+	if slices.Contains(inits, read("comm")) {
+		oldest, _, _ := strings.Cut(read(fmt.Sprintf("task/%d/children", pid)), " ") // the others are adopted orphans
+		child, err := strconv.Atoi(oldest)
+		return err == nil && p.Catches(containerID, child, sig)
+	}
+	var caught uint64 // has bit n-1 for signal n, see proc_pid_status(5)
+	_, line, _ := strings.Cut(read("status"), "\nSigCgt:")
+	_, err := fmt.Sscanf(line, "%x", &caught)
+	return err == nil && caught&(1<<(sig-1)) != 0
 }
 
 // processRuns reports whether pid is a living process of the container.

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -80,5 +81,40 @@ func TestSignalsReachOnlyTheContainer(t *testing.T) {
 		if got := signalNamed(name); got != want {
 			t.Errorf("%s is signal %d", name, got)
 		}
+	}
+}
+
+func TestCatches(t *testing.T) {
+	proc := t.TempDir()
+	add := func(pid int, name, caught, children string) {
+		for file, text := range map[string]string{
+			"cgroup": "0::/system.slice/docker-abc.scope\n",
+			"comm":   name + "\n",
+			"status": "Name:\t" + name + "\nSigIgn:\t0000000000004000\nSigCgt:\t" + caught + "\nCapInh:\t00\n",
+
+			fmt.Sprintf("task/%d/children", pid): children,
+		} {
+			path := filepath.Join(proc, fmt.Sprint(pid), file)
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	const none, term, all = "0000000000010002", "0000000000014002", "fffffffe7fc1feff"
+	add(1, "celery", term, "")
+	add(2, "sh", none, "1 ")
+	add(3, "docker-init", none, "4 2 ")
+	add(4, "tini", none, "1 ")
+	add(5, "dumb-init", all, "2 1 ")
+	add(6, "tini", all, "")
+	add(7, "app", all, "")
+	p := newLocalProcesses(proc, t.TempDir())
+	for pid, want := range map[int]bool{1: true, 2: false, 3: true, 5: false, 6: false, 7: true, 8: false} {
+		if got := p.Catches("abc", pid, syscall.SIGTERM); got != want {
+			t.Errorf("process %d catches SIGTERM: %t, want %t", pid, got, want)
+		}
+	}
+	if p.Catches("other", 1, syscall.SIGTERM) || p.Catches("abc", 1, syscall.SIGQUIT) {
+		t.Error("the handler counts for another container or signal")
 	}
 }

@@ -16,24 +16,29 @@ import (
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
-// Shutdown performs a graceful shutdown of the container, with the grace period of its spec. It first waits until the
-// container has accepted all queued connections. It does nothing if the container does not run or does not exist.
+// Shutdown performs a graceful shutdown of the container, with its grace period. It first waits until the container
+// has accepted all queued connections. It does nothing if the container does not run or does not exist.
 func (c *Controller) Shutdown(ctx context.Context) error {
 	c.waitForAccepts(ctx)
 	c.forgetClosed(ctx)
-	err := c.rt.Presence.during(ctx, c.stop)
+	err := c.rt.Presence.during(ctx, c.stopGracefully)
 	if errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() {
 		return c.stopWithoutEngine(ctx)
 	}
 	return err
 }
 
+// stop stops a container that has failed, or is of no use. It has no work to finish, so it gets no longer default.
 func (c *Controller) stop(ctx context.Context) error {
+	return c.stopWithin(ctx, c.task.Spec.ContainerSpec.StopGracePeriod)
+}
+
+func (c *Controller) stopWithin(ctx context.Context, grace *time.Duration) error {
 	id, err := c.find(ctx)
 	if id == "" || err != nil {
 		return err
 	}
-	err = c.rt.Engine.Stop(ctx, id, c.task.Spec.ContainerSpec.StopGracePeriod)
+	err = c.rt.Engine.Stop(ctx, id, grace)
 	if cerrdefs.IsNotFound(err) {
 		return nil
 	}

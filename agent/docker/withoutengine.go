@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
 
 // Containers can outlive Docker Engine, for example with live-restore. While the engine is unavailable ("gone"), this
@@ -25,8 +26,6 @@ const (
 	resultWait = 30 * time.Second
 	// engineStopWait is how long the engine has to come back and stop a container, before its process gets signals.
 	engineStopWait = 2 * time.Second
-	// defaultStopGrace is the engine's default.
-	defaultStopGrace = 10 * time.Second
 )
 
 // errExitedUnseen fails a task whose process has exited while the engine is gone.
@@ -99,7 +98,7 @@ func (c *Controller) exitedUnseen() bool {
 // the engine is back before the first signal.
 func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 	spec := c.task.Spec.ContainerSpec
-	grace := defaultStopGrace
+	grace := tasktime.DefaultGrace
 	if spec.StopGracePeriod != nil {
 		grace = *spec.StopGracePeriod
 	}

@@ -26,6 +26,7 @@ type drain struct {
 	deadline  time.Time // when the replica may stop without all acknowledgements; zero while the drain is early
 	limit     time.Time // when the replica may stop with open requests; zero while the drain is early
 	release   time.Time // when the replica may stop; zero until every node has acknowledged
+	overdue   bool      // requests were still open at limit
 	notified  bool      // the node's session was woken after release
 }
 
@@ -97,7 +98,9 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 	busyUntil := d.busyUntilLocked(now)
 	for id, dr := range d.drains {
 		until, busy := busyUntil[id]
-		busy = busy && (dr.early() || now.Before(dr.limit))
+		if atLimit := !dr.early() && !now.Before(dr.limit); busy && atLimit {
+			busy, dr.overdue = false, dr.overdue || dr.release.IsZero()
+		}
 		if dr.release.IsZero() && !busy {
 			switch {
 			case dr.seq != 0 && acked >= dr.seq:

@@ -1,6 +1,15 @@
 package dispatcher
 
-import "time"
+import (
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
+)
 
 // openRequests has, by node id, the busy tasks: draining replicas to which the node's reverse proxy still has HTTP
 // requests in flight. They delay the replica's stop (drain.go). A node reports a busy task before it acknowledges the
@@ -33,4 +42,23 @@ func (d *Dispatcher) busyUntilLocked(now time.Time) map[string]time.Time {
 		}
 	}
 	return busy
+}
+
+// withCutRequests adds to the last report of a task that its drain has ended with open requests, which its node does
+// not know.
+func (d *Dispatcher) withCutRequests(stored *cluster.Task, report protocol.TaskStatus) protocol.TaskStatus {
+	if report.Status.State != swarm.TaskStateShutdown || protocol.Unhealthy(stored.Status) {
+		return report
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if dr := d.drains[stored.ID]; dr == nil || !dr.overdue {
+		return report
+	}
+	message := statuscode.RequestsCut.Text(domain.FinishLimit)
+	if wasKilled := report.Details != nil && report.Details.Cause != ""; wasKilled {
+		message += "; " + report.Status.Message
+	}
+	report.Status.Message, report.Details = message, &cluster.StatusDetails{Cause: cluster.CauseWorkCut}
+	return report
 }

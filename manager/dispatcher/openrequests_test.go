@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
 func (a *fakeAgent) busyWith(tasks ...string) {
@@ -77,4 +78,27 @@ func TestOpenRequestsDoNotHoldAnUnhealthyReplica(t *testing.T) {
 			t.Error("the replica may not stop")
 		}
 	})
+}
+
+func TestATaskSaysThatItsRequestsWereCut(t *testing.T) {
+	for lasts, want := range map[time.Duration]statuscode.Stop{
+		time.Minute: {},
+		time.Hour:   {CutWork: true, Limit: 2 * time.Minute},
+	} {
+		inWorld(t, func(w *world) {
+			w.assign("t1", "n1", 1)
+			a := w.connect("n1")
+			defer a.close()
+			a.report("t1", swarm.TaskStateRunning)
+			a.busyWith("t1")
+			w.commit(cluster.PatchTask("t1", cluster.TaskPatch{DesiredState: swarm.TaskStateShutdown}))
+			time.Sleep(min(lasts, 121*time.Second))
+			a.busyWith()
+			time.Sleep(2 * time.Minute)
+			a.report("t1", swarm.TaskStateShutdown)
+			if got := statuscode.StopIn(w.d.cfg.Store.Snapshot().Task("t1").Status); got != want {
+				t.Errorf("after a request of %s: %+v, want %+v", lasts, got, want)
+			}
+		})
+	}
 }

@@ -88,6 +88,7 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 			if sameStatus(stored.Status, t.Status) {
 				continue
 			}
+			t = s.d.withCutRequests(stored, t)
 			patch := cluster.TaskPatch{Status: &t.Status, Details: storable(snap.FeatureLevel(), t.Details), AppliedAt: now}
 			since := outcome.RunningSince(snap, stored, t.Status)
 			if !since.IsZero() && mayStoreStart() {

@@ -23,6 +23,8 @@ func CauseOf(t *cluster.Task) cluster.Cause {
 		return cluster.CauseHealthOverdue
 	case Evicted.In(st.Message):
 		return cluster.CauseEvicted
+	case Stopping.In(st.Message):
+		return cluster.CauseStopping
 	case InitFinished.In(st.Message):
 		return cluster.CauseInitFinished
 	case VolumeMissing.In(st.Err):

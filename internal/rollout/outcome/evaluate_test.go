@@ -219,6 +219,11 @@ func TestEvaluate(t *testing.T) {
 		"long delay":               {facts{has("ready", 0)}, ErrBlocked, 30},
 		"the old replica finishes": {facts{has("ready", 0), newDomain("a.test")}, ErrBlocked, 150},
 		"its volume moves":         {facts{has("pending", 0, says(statuscode.VolumeMoving.Text("v"))), finalOnly}, "", never},
+		"the old worker finishes its job": {facts{has("ready", 0), func(r *Rollout, _ int) {
+			old := replica("running", 0, 0)
+			old.Details = &cluster.StatusDetails{Cause: cluster.CauseStopping}
+			r.Outdated = append(r.Outdated, old)
+		}}, ErrBlocked, 150},
 		"its volume is on two nodes": {
 			facts{has("pending", 0, says(statuscode.VolumeUndecided.Text("why"))), finalOnly}, ErrNeedsData, 5},
 

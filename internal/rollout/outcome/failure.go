@@ -96,7 +96,7 @@ func (r evaluation) failure() Failure {
 		return ErrKeepsFailing
 	case slices.ContainsFunc(current, r.keepsExiting):
 		return ErrKeepsFailing
-	case quiet >= blockedTimeout+stopGracePeriod(svc)+finishTime(svc, current) && r.isBlocked(current):
+	case quiet >= blockedTimeout+r.stopGracePeriod()+finishTime(svc, current) && r.isBlocked(current):
 		return ErrBlocked
 	}
 	return ""
@@ -226,9 +226,15 @@ func (r evaluation) isBlocked(current []swarm.Task) bool {
 	})
 }
 
-// stopGracePeriod returns how long a new task may have to wait for the task that it replaces. The default period is
-// well within blockedTimeout.
-func stopGracePeriod(svc swarm.Service) (longest time.Duration) {
+// stopGracePeriod returns how long a new task may have to wait for the task that it replaces. Swarm's default is
+// well within blockedTimeout, and the longer one counts only once a process takes its time.
+func (r evaluation) stopGracePeriod() (longest time.Duration) {
+	for _, t := range slices.Concat(r.Tasks, r.Outdated) {
+		if statuscode.CauseOf(t) == cluster.CauseStopping {
+			longest = max(longest, tasktime.LongestGrace(t.Spec.ContainerSpec))
+		}
+	}
+	svc := r.Service
 	for _, spec := range []*swarm.ServiceSpec{&svc.Spec, cmp.Or(svc.PreviousSpec, &svc.Spec)} {
 		if c := spec.TaskTemplate.ContainerSpec; c != nil && c.StopGracePeriod != nil {
 			longest = max(longest, *c.StopGracePeriod)

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -115,6 +116,9 @@ func (r evaluation) isHandingOver() bool {
 	routingTime := min(Monitor(r.Service), reactionTime)
 	return slices.ContainsFunc(r.Outdated, func(old *cluster.Task) bool {
 		mayGetRequests := old.Wanted() || r.Now.Sub(r.latest(old.UpdatedAt)) < routingTime
+		if statuscode.CauseOf(old) == cluster.CauseStopping {
+			return false // the signal comes after the routes have changed
+		}
 		return mayGetRequests && slices.ContainsFunc(r.slots[SlotIn(r.Service, old.Task)], (*cluster.Task).Running)
 	})
 }

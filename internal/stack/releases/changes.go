@@ -28,7 +28,11 @@ const labelImage = "com.docker.stack.image"
 // declared returns a spec without what no release decides: restarts by hand, the autoscaler's count, and derived
 // labels.
 func declared(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	written := spec.TaskTemplate.ContainerSpec
 	spec = autoscale.Declared(specs.WithDefaults(spec))
+	if written != nil { // for a worker, no grace period is not the same as Swarm's default
+		spec.TaskTemplate.ContainerSpec.StopGracePeriod = written.StopGracePeriod
+	}
 	spec.TaskTemplate.ForceUpdate = 0
 	return specs.WithoutDerivedLabels(spec)
 }

@@ -3,6 +3,7 @@ package releases
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -24,4 +25,13 @@ func TestExposeLabelIsNoNewVersion(t *testing.T) {
 		t.Errorf("labels %v, previous spec %v", web.Spec.Labels, web.PreviousSpec)
 	}
 	s.expectHistory("1 succeeded")
+}
+
+func TestSwarmsGracePeriodDiffersFromNone(t *testing.T) {
+	var unset, set swarm.ServiceSpec
+	unset.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{}
+	set.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{StopGracePeriod: new(10 * time.Second)}
+	if sameTasks(unset, set) {
+		t.Error("setting the grace period is no change, although a worker has two minutes without it")
+	}
 }

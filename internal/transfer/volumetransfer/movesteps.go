@@ -11,6 +11,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -25,8 +27,7 @@ const (
 	unreachableTimeout     = 30 * time.Second
 	heldUnreachableTimeout = 15 * time.Second
 	// stopMargin is what tasks get besides their stop grace period, for leaving the routes and for a busy engine.
-	stopMargin   = 30 * time.Second
-	defaultGrace = 10 * time.Second
+	stopMargin = 30 * time.Second
 	// heldLimit bounds each of the steps finish and activate, unless the copy before them took longer.
 	heldLimit = 2 * time.Minute
 )
@@ -156,11 +157,12 @@ func stopping(snap *cluster.Snapshot, g group) []*cluster.Task {
 }
 
 func stopLimit(tasks []*cluster.Task) time.Duration {
-	grace, finish := defaultGrace, time.Duration(0)
+	grace, finish := tasktime.DefaultGrace, time.Duration(0)
 	for _, t := range tasks {
 		finish = max(finish, domain.FinishTime(t.ServiceAnnotations.Labels))
-		if period := t.Spec.ContainerSpec.StopGracePeriod; period != nil {
-			grace = max(grace, *period)
+		// The longer default counts only once the node has reported that the process takes its time.
+		if c := t.Spec.ContainerSpec; c.StopGracePeriod != nil || statuscode.CauseOf(t) == cluster.CauseStopping {
+			grace = max(grace, tasktime.LongestGrace(c))
 		}
 	}
 	return finish + grace + stopMargin

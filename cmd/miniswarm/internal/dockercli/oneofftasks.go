@@ -14,6 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/client/converge"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
@@ -48,6 +49,9 @@ func (r *recordingClient) TaskList(ctx context.Context, opts swarm.TaskListOptio
 	for i, t := range tasks {
 		if name, isOneOff := strings.CutSuffix(t.Name, "."+t.ID); isOneOff { // no other task has a name
 			tasks[i].ServiceID = name
+		}
+		if stop := statuscode.StopIn(t.Status); stop.Killed || stop.CutWork {
+			tasks[i].Status.Err = t.Status.Message // the tables have no column for the message
 		}
 	}
 	return tasks, err
