@@ -100,3 +100,29 @@ func TestFailedEditIsTakenBack(t *testing.T) {
 	}
 	c.untilPrinted(t, "service exec edit_web.1 /witness file /app/page", "good")
 }
+
+// A read-only directory has the limits of an image, and is rolled back with its release.
+func TestLargeProjectFiles(t *testing.T) {
+	c := sharedCluster(t)
+	const dir = "/etc/e2e-models"
+	defer c.runScript(t, "vm1", "rm -rf "+dir)
+	file := writeFile(t, "compose.yml", fmt.Sprintf(`services:
+  web:
+    image: %s:1
+    volumes: ["./models:/models:ro"]
+    deploy: {placement: {constraints: [node.hostname==vm2]}, update_config: {monitor: 1ms}}
+`, c.witness))
+	deploy := func(version, size string) string {
+		c.runScript(t, "vm1", fmt.Sprintf("mkdir -p %s/models; cd %[1]s; cp %s compose.yml; echo %s >models/version; "+
+			"truncate -s %s models/weights", dir, file, version, size))
+		return c.printed(t, "stack", "deploy", "-c", dir+"/compose.yml", "models")
+	}
+	expectParts(t, deploy("large", "110M"), "Reading ./models (110 MiB)", "succeeded")
+	web := c.waitRunning(t, "models_web", 1)
+	expectParts(t, deploy("large", "110M"), "unchanged")
+	expectSameContainers(t, web, c.waitRunning(t, "models_web", 1))
+	expectNone(t, deploy("small", "1M"), "Reading")
+	c.miniswarm(t, "vm1", "stack", "rollback", "models")
+	c.untilPrinted(t, "service exec models_web.1 /witness file /models/version", "large")
+	c.miniswarm(t, "vm1", "stack", "rm", "--wait", "models")
+}

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 
@@ -13,7 +15,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/client/imagebuild"
 	"github.com/miniswarm/miniswarm/internal/image/imagepush"
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 )
@@ -56,7 +60,8 @@ func (d *deployment) placeFiles(ctx context.Context) error {
 	}
 	ids, archives := make(map[string]string), make(map[string]imagepush.Archive)
 	for _, source := range plan.Archives() {
-		if archives[source], err = packAsDeployed(plan, source); err != nil {
+		d.announceLarge(plan, source)
+		if archives[source], err = packAsDeployed(ctx, plan, source); err != nil {
 			if plan.DoWithout(source, err) {
 				continue
 			}
@@ -80,15 +85,23 @@ func (d *deployment) placeFiles(ctx context.Context) error {
 	if err := d.refusal(ctx); err != nil {
 		return err
 	}
+	pusher := imagebuild.Pusher{Env: d.env, Quiet: d.Quiet}
 	for _, source := range uploads {
 		if d.DryRun {
 			break
 		}
-		if _, err := archives[source].Push(ctx, daemonclient.NewPush(d.env.Client())); err != nil {
+		if err := pusher.PushFiles(ctx, archives[source], path.Base(source)); err != nil {
 			return fmt.Errorf("cannot send %s to the cluster: %w", source, err)
 		}
 	}
 	return nil
+}
+
+// announceLarge names a large source before it is read, so that the user can interrupt a mistake.
+func (d *deployment) announceLarge(files *projectfiles.Plan, source string) {
+	if name, size := files.MeasureLarge(source); name != "" && !d.Quiet {
+		d.show(plan{outcomes: []string{"Reading " + name + " (" + bytesize.Text(size) + ")"}})
+	}
 }
 
 // addFileLines says what becomes of the bind mounts. If one is refused, it says nothing about the others.
@@ -117,23 +130,29 @@ func (p *planner) addFileLines() {
 
 // packAsDeployed archives a source without the paths that other mounts cover. It includes them if an earlier release
 // did and the source is unchanged, because a new archive id would replace the tasks.
-func packAsDeployed(plan *projectfiles.Plan, source string) (imagepush.Archive, error) {
+func packAsDeployed(ctx context.Context, plan *projectfiles.Plan, source string) (imagepush.Archive, error) {
 	covered := plan.Covered(source)
-	archive, err := pack(source, covered)
+	archive, err := pack(ctx, plan, source, covered)
 	if err == nil && len(covered) > 0 && len(plan.Deployed) > 0 && !plan.IsDeployed(archive.ID()) &&
 		projectfiles.Inspect(source, true).Err == nil {
-		if whole, err := pack(source, nil); err == nil && plan.IsDeployed(whole.ID()) {
+		if whole, err := pack(ctx, plan, source, nil); err == nil && plan.IsDeployed(whole.ID()) {
 			return whole, nil
 		}
 	}
 	return archive, err
 }
 
-// pack keeps the archive in memory, because its size is limited, and because it may have secrets.
-func pack(source string, covered []string) (imagepush.Archive, error) {
+// pack reads a source twice if it may be large. Another is kept in memory, because local programs may be writing to it.
+func pack(ctx context.Context, plan *projectfiles.Plan, source string, covered []string) (imagepush.Archive, error) {
+	if plan.MayBeLarge(source) {
+		return imagepush.Files(ctx, func(w io.Writer) error { return projectfiles.Pack(w, source, covered...) })
+	}
 	var tar bytes.Buffer
 	if err := projectfiles.Pack(&tar, source, covered...); err != nil {
 		return imagepush.Archive{}, err
 	}
-	return imagepush.Files(bytes.NewReader(tar.Bytes()), int64(tar.Len()))
+	return imagepush.Files(ctx, func(w io.Writer) error {
+		_, err := w.Write(tar.Bytes())
+		return err
+	})
 }

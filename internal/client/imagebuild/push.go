@@ -76,6 +76,14 @@ func (p Pusher) Push(ctx context.Context, images, names []string) (api.CommitRes
 	return pushed.CommitResponse, nil
 }
 
+// PushFiles sends an archive of project files to the cluster.
+func (p Pusher) PushFiles(ctx context.Context, archive imagepush.Archive, name string) error {
+	line, to := p.statusLine(), daemonclient.NewPush(p.Env.Client())
+	defer line.clear()
+	_, err := archive.Push(ctx, to, func(done, total int64) { line.show("Uploading %s %s", name, bar(done, total)) })
+	return err
+}
+
 // statusLine is a line of a terminal that each text replaces. Without a terminal it shows nothing.
 type statusLine struct {
 	mu    sync.Mutex   // an upload that has failed may still report

@@ -364,12 +364,41 @@ func TestAFullTemporaryDirectoryIsNamed(t *testing.T) {
 
 func TestFilesTravelOnce(t *testing.T) {
 	c := newCluster()
-	a, err := Files(strings.NewReader("tar"), 3)
+	a, err := Files(t.Context(), func(w io.Writer) error {
+		_, err := io.WriteString(w, "tar")
+		return err
+	})
 	for _, isNew := range []bool{true, false} {
-		if r, pushErr := a.Push(t.Context(), c); err != nil || pushErr != nil || r.Image.ID != a.ID() ||
+		if r, pushErr := a.Push(t.Context(), c, nil); err != nil || pushErr != nil || r.Image.ID != a.ID() ||
 			(r.Sent > 0) != isNew {
 			t.Errorf("new %t: %+v, %v, %v", isNew, r, err, pushErr)
 		}
+	}
+}
+
+func TestFilesThatChangeAreNotStored(t *testing.T) {
+	for _, later := range []string{"", "two", "longer"} {
+		content := "one"
+		a, _ := Files(t.Context(), func(w io.Writer) error {
+			_, err := io.WriteString(w, content)
+			return err
+		})
+		content = later
+		if _, err := a.Push(t.Context(), newCluster(), nil); !errors.Is(err, errChanged) {
+			t.Errorf("with %q: got %v", later, err)
+		}
+	}
+}
+
+func TestReadingOfFilesCanBeInterrupted(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	_, err := Files(ctx, func(w io.Writer) error {
+		_, err := w.Write(make([]byte, 1<<20))
+		return err
+	})
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -43,11 +43,13 @@ const parallelUploads = 2
 type part struct {
 	cluster.Blob
 	content io.ReaderAt
+	// stream is the content of a blob that can be read only once.
+	stream io.Reader
 }
 
 func partOf(mediaType string, content []byte) part {
 	b := cluster.Blob{Digest: digest.FromBytes(content).String(), MediaType: mediaType, Size: int64(len(content))}
-	return part{b, bytes.NewReader(content)}
+	return part{Blob: b, content: bytes.NewReader(content)}
 }
 
 func jsonPart(mediaType string, v any) part {
@@ -70,35 +72,17 @@ func manifestOf(config part, layers ...part) part {
 	return jsonPart(m.MediaType, m)
 }
 
-// Archive is a tar archive as an image without platforms: a manifest, an empty configuration, and one layer.
-type Archive struct{ manifest, config, layer part }
-
-// Files reads a tar archive once. The same bytes give the same id.
-func Files(tar io.ReaderAt, size int64) (Archive, error) {
-	sum, err := digest.FromReader(io.NewSectionReader(tar, 0, size))
-	if err != nil {
-		return Archive{}, fmt.Errorf("read the archive: %w", err)
-	}
-	config := partOf(oci.MediaTypeImageConfig, []byte("{}"))
-	layer := part{cluster.Blob{Digest: sum.String(), MediaType: oci.MediaTypeImageLayer, Size: size}, tar}
-	return Archive{manifestOf(config, layer), config, layer}, nil
-}
-
-// ID returns the id under which the cluster stores the archive.
-func (a Archive) ID() string { return a.manifest.Digest }
-
-// Push sends the archive, unless the cluster has it.
-func (a Archive) Push(ctx context.Context, to Target) (Result, error) {
-	return send(ctx, to, []part{a.manifest, a.config, a.layer}, nil, nil)
-}
-
 // send uploads the parts that the cluster lacks, and commits the first one under the names.
 func send(ctx context.Context, to Target, parts []part, names []string, progress Progress) (Result, error) {
 	var blobs []cluster.Blob
-	contents := make(map[string]io.ReaderAt)
+	contents := make(map[string]io.Reader)
 	for _, p := range parts {
-		if _, seen := contents[p.Digest]; !seen {
-			blobs, contents[p.Digest] = append(blobs, p.Blob), p.content
+		if _, seen := contents[p.Digest]; seen {
+			continue
+		}
+		blobs, contents[p.Digest] = append(blobs, p.Blob), p.stream
+		if p.content != nil {
+			contents[p.Digest] = io.NewSectionReader(p.content, 0, p.Size)
 		}
 	}
 	missing, err := to.Missing(ctx, blobs...)
@@ -117,7 +101,7 @@ func send(ctx context.Context, to Target, parts []part, names []string, progress
 	g.SetLimit(parallelUploads)
 	for _, b := range missing {
 		g.Go(func() error {
-			return to.Upload(uploading, b, io.TeeReader(io.NewSectionReader(contents[b.Digest], 0, b.Size), sent))
+			return to.Upload(uploading, b, io.TeeReader(contents[b.Digest], sent))
 		})
 	}
 	if err := g.Wait(); err != nil {

@@ -1,6 +1,7 @@
 package projectfiles
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -108,7 +109,7 @@ func (x *decider) decide(b *bind) decision {
 	case isMovedData && isContent:
 		return x.decideMoved(b)
 	case isContent && x.SendAlways && x.Unsupported == "", isContent && wasSent && !wasBound:
-		return send(b)
+		return x.send(b)
 	case wasBound && (!isContent || len(at.have)+len(at.unreachable) > 0):
 		return decision{}
 	case wasSent && b.ofProject && b.local.Kind == Missing && len(at.lack) > 0 && !x.wasSentEmpty(b):
@@ -152,13 +153,15 @@ func (x *decider) decideContent(b *bind, at nodesBySource) decision {
 		return decision{}
 	case kind == Missing && !(b.relative && b.mayCreate && mayBeDirectory(b.Source)):
 		return decision{}
+	case errors.Is(b.local.Err, ErrTooLarge) && x.mayBeLarge(b) && len(at.have)+len(at.unreachable) > 0:
+		return decision{why: b.local.Err.Error() + "; to send it all the same, add --send-files"} // as a media library
 	case b.local.Err != nil && len(at.have)+len(at.unreachable) > 0:
 		return decision{why: "it cannot be sent: " + b.local.Err.Error()}
 	case kind == File && !b.ReadOnly && len(at.have) == 0 && x.hasMoved(b):
 		return refuse("would replace %s, to which the service may have written; write that path as the source, "+
 			"or add --send-files to use this machine's file", x.writtenPath(b))
 	}
-	return send(b)
+	return x.send(b)
 }
 
 // isLiveFile reports whether the stack keeps data in a file on a node. A renamed or added service must get that file,
@@ -168,7 +171,10 @@ func (x *decider) isLiveFile(source string) bool {
 	return h != nil && h.File && !h.ReadOnly && !replicadata.IsConfigFile(source)
 }
 
-func send(b *bind) decision {
+func (x *decider) send(b *bind) decision {
+	if errors.Is(b.local.Err, ErrTooLarge) {
+		return x.sendLarge(b)
+	}
 	if b.local.Err != nil {
 		return refuse("cannot be sent: %v; put it into an image or a volume, or on the nodes", b.local.Err)
 	}

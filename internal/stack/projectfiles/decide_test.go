@@ -51,6 +51,7 @@ func newWorld() *world {
 	return &world{dir: "/p", has: map[string]string{}, version: "1", local: map[string]Local{
 		"/p": {Kind: Directory}, "/p/a.conf": {Kind: File}, "/p/html": {Kind: Directory}, "/p/empty": {Kind: EmptyDirectory},
 		"/p/big": {Kind: Directory, Err: ErrTooLarge}, "/shared": {Kind: Directory}, "/home/.gitconfig": {Kind: File},
+		"/p/big.bin": {Kind: File, Err: ErrTooLarge}, "/": {Kind: Directory, Err: ErrTooLarge},
 	}}
 }
 
@@ -188,8 +189,13 @@ func TestFirstDeployment(t *testing.T) {
 		{"./none:ro", "", "", "sent:v1", "empty directory"},
 		{"./empty:ro", "/p/empty=vm1", "", "bind", ""},
 		{"/shared:ro /home/.gitconfig ./none.yml /dev/dri", "", "", "bind bind bind bind", ""},
-		{"./big:ro", "", "", "refused", "more than 100 MiB"},
-		{"./big:ro", "/p/big=vm1", "", "bind", "cannot be sent"},
+		{"./big:ro", "", "", "sent:v1", "./big is uploaded"},
+		{"./big:ro", "/p/big=vm1", "", "bind", "add --send-files"},
+		{"./big:ro", "/p/big=vm1", "always", "sent:v1", ""},
+		{"./big:ro | ./big", "", "", "refused", "more than 100 MiB"},
+		{"./big.bin", "", "", "refused", "add :ro"},
+		{"./big.bin:ro", "", "", "sent:v1", ""},
+		{"..:ro", "", "", "refused", "only the parts"},
 		{"./big", "", "", "refused", "volume import s_big-"},
 		{"./html ./empty ./none", "", "", "seeded:v1 seeded:v1 volume", "add :ro"},
 		{"./html | ./html:ro", "", "", "seeded:v1 | seeded:v1", ""},

@@ -18,7 +18,7 @@ import (
 // changed project directory can be applied to their volume before anything is uploaded.
 func List(source string, covered ...string) (api.Listing, error) {
 	listing := api.Listing{}
-	err := walk(runtime.GOOS, source, covered, func(h *tar.Header, content io.Reader) (err error) {
+	err := walk(runtime.GOOS, source, covered, withinLimits(func(h *tar.Header, content io.Reader) (err error) {
 		file := api.ListedFile{Content: api.ListedDirectory, Mode: h.FileInfo().Mode()}
 		switch h.Typeflag {
 		case tar.TypeSymlink:
@@ -28,7 +28,7 @@ func List(source string, covered ...string) (api.Listing, error) {
 		}
 		listing[path.Clean("."+strings.TrimPrefix(h.Name, Root))] = file
 		return err
-	})
+	}))
 	return listing, err
 }
 

@@ -21,7 +21,7 @@ import (
 // This file packs the source of a bind mount, a file or directory on the user's machine, into a reproducible tar
 // archive that 'stack deploy' uploads to the cluster.
 
-// The limits of one source.
+// The limits of one source. A read-only one may exceed the first two; see large.go.
 const (
 	MaxBytes   = 100 << 20
 	MaxEntries = 20_000
@@ -57,7 +57,7 @@ type Local struct {
 	Placeholders bool
 	// SQLite is set for a file with the header of a SQLite database.
 	SQLite bool
-	// Err says why it cannot be sent.
+	// Err says why it cannot be sent. With [ErrTooLarge], Bytes is incomplete, and a read-only source can be sent.
 	Err error
 }
 
@@ -82,13 +82,13 @@ func Inspect(source string, maySend bool, covered ...string) Local {
 	}
 	local.SQLite = local.Kind == File && HasSQLiteHeader(localpath.Local(runtime.GOOS, source))
 	hasContent := false
-	local.Err = walk(runtime.GOOS, source, covered, func(h *tar.Header, _ io.Reader) error {
+	local.Err = walk(runtime.GOOS, source, covered, withinLimits(func(h *tar.Header, _ io.Reader) error {
 		hasContent = hasContent || h.Typeflag != tar.TypeDir && !slices.Contains(placeholders, filepath.Base(h.Name))
 		if local.Bytes += h.Size; h.Name != Root {
 			local.Kind = Directory
 		}
 		return nil
-	})
+	}))
 	if local.Err != nil && info.IsDir() {
 		local.Kind = Directory
 	}
@@ -140,13 +140,26 @@ func Pack(w io.Writer, source string, covered ...string) error {
 	return archive.Close()
 }
 
-// walk visits the entries of a source in the order of their names. Only a file has content.
-func walk(system, source string, covered []string, visit func(h *tar.Header, content io.Reader) error) error {
+// visitor takes an entry of a source. Only a file has content.
+type visitor func(h *tar.Header, content io.Reader) error
+
+// withinLimits ends a walk with [ErrTooLarge].
+func withinLimits(visit visitor) visitor {
+	entries, bytes := 0, int64(0)
+	return func(h *tar.Header, content io.Reader) error {
+		if entries, bytes = entries+1, bytes+h.Size; entries > MaxEntries || bytes > MaxBytes {
+			return ErrTooLarge
+		}
+		return visit(h, content)
+	}
+}
+
+// walk visits the entries of a source in the order of their names.
+func walk(system, source string, covered []string, visit visitor) error {
 	root, err := filepath.EvalSymlinks(localpath.Local(runtime.GOOS, source))
 	if err != nil {
 		return err
 	}
-	entries, bytes := 0, int64(0)
 	return filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -165,9 +178,6 @@ func walk(system, source string, covered []string, visit func(h *tar.Header, con
 		isCovered := slices.Contains(covered, strings.TrimPrefix(h.Name, Root+"/")) && name != root
 		if isCovered {
 			h.Size = 0
-		}
-		if entries, bytes = entries+1, bytes+h.Size; entries > MaxEntries || bytes > MaxBytes {
-			return ErrTooLarge
 		}
 		if strings.Count(h.Name, "/") > MaxDepth {
 			return errTooDeep

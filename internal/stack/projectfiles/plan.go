@@ -50,7 +50,7 @@ func (p *Plan) nestVolumes() {
 	}
 	for i := range p.decisions {
 		if d := &p.decisions[i]; d.fate == seeded && !d.exists && d.root == d.Source && d.local.Err != nil {
-			d.refuse("cannot be sent: %v; to bring it to a node, run "+
+			d.refuse("cannot be sent: %v; if no task writes to it, add :ro, or else bring it to a node with "+
 				"'tar -C %s -c . | miniswarm volume import %s NODE -i -'", d.local.Err, quote(d.Source), p.volumeOf(*d))
 		}
 	}
