@@ -33,7 +33,7 @@ func consoleSteps(page string) (steps []consoleStep) {
 
 // variableText has what differs between a page and a run, with its replacements.
 var variableText = [][2]string{
-	{`(?m)^(Waiting|Still waiting|Ctrl-C undoes|A manual rollback|  \| .*\(more: ).*\n`, ""},
+	{`(?m)^(Waiting|  \| .*\(more: ).*\n`, ""},
 	{`SWMTKN-\S+`, "TOKEN"},
 	{`\b([0-9a-z]{25}|[0-9a-f]{12})\b`, "ID"},
 	{`(?i)(\d+|about an?|less than a) (second|minute)s? ago`, "AGO"},

@@ -17,7 +17,7 @@ const updateVariable = "MINISWARM_UPDATE_OUTPUT"
 // variableOutput has the parts of the output that differ between runs, with their replacements.
 var variableOutput = [][2]string{
 	{`(?ms)^Building .*^(Pushed|The cluster already has) .*?$`, "[build]"},
-	{`(?m)^(Waiting|Still waiting|Ctrl-C undoes|A manual rollback|  \| ).*\n`, ""},
+	{`(?m)^(Waiting|  \| ).*\n`, ""},
 	{`(?m)^(  start  \S+ on \w+).*`, "$1: [reason]"},
 	{`for linux/\w+`, "for PLATFORM"},
 	{`; last failure: .*`, ""},

@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// The commands wait side by side, because each takes half a minute. Then the test follows their advice.
+// The commands wait side by side, because each takes half a minute. Then the test undoes their changes.
 func TestLongWaitsAndDeadAddressesAreNamed(t *testing.T) {
 	c := ownCluster(t, "waits", lab.Options{Nodes: 3})
 	c.createCluster(t)
@@ -60,21 +60,41 @@ services:`+services) + " " + name
 
 	const drain = "node update --availability drain --timeout 45s "
 	var waits sync.WaitGroup
-	waits.Go(func() { run(drain+"vm2", "Still waiting, for up to", "vm2_app.1 on vm1", "--availability active vm2'") })
+	waits.Go(func() { run(drain+"vm2", "Waiting", "vm2_app.1 on vm1") })
+	waits.Go(func() { run(drain+"--move-volumes vm3", "Waiting: vm3_app.1") })
 	waits.Go(func() {
-		expectNone(t, run(drain+"--move-volumes vm3", "Still waiting, for up to", "volume move vm3_data vm3'"), "--cancel")
-	})
-	waits.Go(func() {
-		run("service update --timeout 45s --env-add LATE=1h site_web", "Still waiting", "service rollback site_web'")
+		expectNone(t, run("service update --timeout 45s --env-add LATE=1h site_web", "Waiting", "(more: "), "Ctrl-C")
 		run("service rollback site_web", "exit 0")
 	})
 	var update sync.WaitGroup
 	defer update.Wait()
 	broken := mail("144") + " --rollback-on-failure"
-	update.Go(func() { run(broken, "Still waiting, for up to 4m", "| holding", "stack rollback mail 1'", "overtaken") })
+	update.Go(func() { run(broken, "Waiting for up to 4m", "| holding", "overtaken") })
 	waits.Wait()
 	run("service logs mail_imap", ":144")
 	run("stack rollback mail 1", "port 8143\n", "exit 0")
 	run(stateless, "s - not responding: port 8080\n", "exit 0")
 	run("volume move vm3_data vm3", "runs on vm3", "exit 0")
+}
+
+// A command says what a replica has time for, and that the time was too short, whatever stops the replica.
+func TestCommandsNameCutWork(t *testing.T) {
+	c := sharedCluster(t)
+	deploy := func(version string) string {
+		return c.printed(t, "stack", "deploy", "-c", writeFile(t, "compose.yml", `services:
+  web:
+    image: `+c.witness+`:1
+    environment: {DRAIN: 1h, VERSION: `+version+`}
+    stop_grace_period: 5s
+    deploy: {replicas: 2, update_config: {monitor: 1ms, order: start-first, parallelism: 0}}
+`), "cut")
+	}
+	const progress, warning = "has up to 5s to finish its work", "killed after its grace period of 5s while it handled"
+	expectNone(t, deploy("one"), "Waiting", "Warning")
+	expectParts(t, deploy("two"), progress, warning, "set stop_grace_period", "succeeded")
+	expectParts(t, c.printed(t, "service", "scale", "cut_web=1"), warning)
+	host := c.waitRunning(t, "cut_web", 1)[0].host
+	expectParts(t, c.printed(t, "node", "update", "--availability", "drain", "--wait", host), progress, warning)
+	c.miniswarm(t, "vm1", "node", "update", "--availability", "active", host)
+	expectParts(t, c.printed(t, "stack", "rm", "--wait", "cut"), progress)
 }

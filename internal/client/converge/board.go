@@ -110,8 +110,13 @@ func (b *board) log(f *trackedService) {
 	isProgressDue := f.status != f.loggedStatus && time.Since(f.loggedAt) >= progressInterval
 	if isNewReason || isProgressDue {
 		b.logged[key], f.loggedStatus, f.loggedAt = true, f.status, time.Now()
-		fmt.Fprintf(b, "Waiting for service %s: %s\n", f.Name, screen.Plain(f.status))
+		b.w.once(waitingLine(f.Name, reason)) // so that a stop which outlasts the rollout is not named again
+		fmt.Fprintln(b, waitingLine(f.Name, f.status))
 	}
+}
+
+func waitingLine(service, status string) string {
+	return "Waiting for service " + service + ": " + screen.Plain(status)
 }
 
 // draw replaces the rows in place. They must not wrap or scroll away, or the cursor would not find the first again.

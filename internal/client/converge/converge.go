@@ -53,6 +53,12 @@ func (w Waiter) Service(ctx context.Context, id string, quiet bool) error {
 	return w.conclude(ctx, id, quiet, monitor, svc, err)
 }
 
+// Undo is the error of a wait that Ctrl-C has ended. Its text says how to undo the change, which continues.
+type Undo string
+
+func (e Undo) Error() string { return string(e) }
+func (e Undo) Unwrap() error { return context.Canceled }
+
 // conclude explains the error of a wait, or prints the warnings for a service that has converged.
 func (w Waiter) conclude(
 	ctx context.Context, id string, quiet bool, monitor *serviceMonitor, svc swarm.Service, err error,
@@ -60,6 +66,8 @@ func (w Waiter) conclude(
 	switch {
 	case errors.Is(err, ErrRemoved), errors.Is(err, ErrOverridden):
 		return err
+	case errors.Is(err, context.Canceled) && monitor.mayRollBack:
+		return Undo("To cancel the update, run 'miniswarm service rollback " + w.ServiceName(id) + "'.")
 	case errors.Is(err, ErrUnknown):
 		return advice.Add(err, "The cluster accepted the change, so you need not repeat it; "+
 			"'miniswarm service ps %s' shows the result.", w.ServiceName(id))
@@ -153,8 +161,10 @@ func (w Waiter) watchTasks(
 		case overridden != nil:
 			return svc, overridden
 		case s.result.State != outcome.Succeeded:
+			monitor.mayRollBack = !w.Rollback && svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStateUpdating
+			w.pollStops(ctx, out.notice)
 			if !out.quiet {
-				out.notice(monitor.explainLongWait(ctx, &w, s))
+				out.print(out.write, joinLines(w.stopLines(), monitor.explainLongWait(ctx, &w, s)))
 			}
 		case len(current) > 0 && !slices.ContainsFunc(current, mayStillRun): // Docker's display would wait forever
 			out.message(message{ID: "verify", Status: "Service " + w.ServiceName(id) + ": all tasks are complete"})

@@ -35,6 +35,8 @@ type serviceMonitor struct {
 	lastFailed *swarm.Task
 	// explained is set once a long wait for one of its replicas has been explained.
 	explained bool
+	// mayRollBack is set while an update is under way.
+	mayRollBack bool
 }
 
 // recordFailures takes the service's up-to-date tasks.

@@ -78,8 +78,8 @@ func TestFailureIsPrintedOnce(t *testing.T) {
 	}{
 		"crash loop": {keepsFailing, time.Hour, []string{"boom", output}, "start-first"},
 		"paused":     {paused, time.Hour, []string{"update paused; web.1 failed", "boom", output, "start-first"}, "due to"},
-		"timeout":    {hangs, 20 * time.Second, []string{"timed out", output}, "Still waiting"},
-		"long wait":  {hangs, time.Minute, []string{"Still waiting", output + "  (more", output + "\n"}, "start-first"},
+		"timeout":    {hangs, 20 * time.Second, []string{"timed out", output}, "(more"},
+		"long wait":  {hangs, time.Minute, []string{"Waiting: web.1", output + "  (more", output + "\n"}, "start-first"},
 		"exit 0":     {keepsExiting, time.Hour, []string{"exited with code 0", "meant to exit"}, "--timeout"},
 		"removed":    {nil, time.Hour, []string{"was removed"}, "service ps"},
 		"with a volume": {edited(paused, func(svc *swarm.Service, _ *swarm.Task) {

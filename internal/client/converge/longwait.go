@@ -13,19 +13,17 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// This file has the notice of a long wait: what the command waits for, until when, and how to undo its change.
+// This file has the progress of a long wait: which replica the command waits for, how long, and its last output.
 
-// LongWait is how long a command waits before that notice.
+// LongWait is how long a command waits before it says that.
 const LongWait = 30 * time.Second
 
-const stillWaiting = "Still waiting"
-
-// explainLongWait returns the notice once for a service whose replica is slow, and "" otherwise. Other long waits get
-// one notice for the whole command.
+// explainLongWait returns those lines once for a service whose replica is slow, and "" otherwise.
 func (m *serviceMonitor) explainLongWait(ctx context.Context, w *Waiter, s state) string {
 	if m.explained || time.Since(m.began) < LongWait {
 		return ""
@@ -35,32 +33,24 @@ func (m *serviceMonitor) explainLongWait(ctx context.Context, w *Waiter, s state
 	if awaitsOnlyMigration && len(s.tasks) > 0 {
 		t = outcome.NewestBySlot(s.tasks)[0]
 	}
-	hasStarted := t.ID != "" && !cluster.Before(t.Status.State, swarm.TaskStateStarting)
+	awaitsItsTurn := t.DesiredState == swarm.TaskStateReady && !outcome.EndedEarly(t)
+	if t.ID == "" || awaitsItsTurn {
+		return ""
+	}
 	// In a long update that goes well, some replica has always just started.
-	hasCrashed := hasStarted && outcome.EndedEarly(t)
-	isSlow := hasStarted && w.ClusterTime(ctx).Sub(t.CreatedAt) >= slowAfter
-	m.explained = hasCrashed || isSlow
-	if !m.explained {
-		isTooEarly := time.Since(m.began) < LongWait+slowAfter
-		if isTooEarly || w.once(stillWaiting) == "" {
-			return ""
-		}
+	if isSlow := w.ClusterTime(ctx).Sub(t.CreatedAt) >= slowAfter; !isSlow && !outcome.EndedEarly(t) {
+		return ""
 	}
-	what, undo := "service "+svc.Spec.Name+" has not converged", w.undoHint(ctx, svc)
-	if t.ID != "" {
-		what = strings.TrimSuffix(describeTask(ctx, w.Client, svc, t)+": "+taskError(t), ": ")
+	m.explained = !cluster.Before(t.Status.State, swarm.TaskStateStarting) // after a slow pull, the start may be slow too
+	if !m.explained && w.once("not started: "+svc.ID) == "" {
+		return ""
 	}
-	if !m.explained {
-		return joinLines(w.headline(ctx, what, time.Time{}), undo)
-	}
-	lines := []string{w.headline(ctx, what, m.deadline(s, t, timeout.IsSet(ctx)))}
+	what := strings.TrimSuffix(describeTask(ctx, w.Client, svc, t)+": "+taskError(t), ": ")
+	lines := w.headline(ctx, what, m.deadline(s, t, timeout.IsSet(ctx)))
 	if output := taskOutput(ctx, w.Client, t); output != nil {
-		lines = append(lines, keyLine(output, t)+"  (more: 'miniswarm service logs "+svc.Spec.Name+"')")
+		lines += "\n" + keyLine(output, t) + "  (more: 'miniswarm service logs " + svc.Spec.Name + "')"
 	}
-	if s.result.Migrating && w.OfRelease {
-		undo = joinLines(undo, w.once("A manual rollback neither waits for a migration nor undoes it."))
-	}
-	return joinLines(append(lines, undo)...)
+	return lines
 }
 
 // keyLine returns the last error in the output of a task whose node reports a problem, or else the last line.
@@ -77,11 +67,11 @@ func keyLine(output []string, t swarm.Task) string {
 }
 
 // deadline returns when the ready timeout ends the wait for t at the latest, unless t changes. It is zero if no such
-// time is fixed: pulls and jobs have no limit, and health checks and crashes are counted.
+// time is fixed: pulls and jobs have no limit, health checks and crashes are counted, and a node may name its own.
 func (m *serviceMonitor) deadline(s state, t swarm.Task, hasTimeout bool) time.Time {
 	limit, update := settings.ReadyTimeoutOf(s.service.Spec.Labels), s.service.UpdateStatus
 	isUpdating := update != nil && update.State == swarm.UpdateStateUpdating
-	isUnready := outcome.Held(&t) && t.Status.Err != ""
+	isUnready := outcome.Held(&t) && t.Status.Err != "" && !statuscode.TimeToListen.In(t.Status.Err)
 	failsUpdate := isUpdating && isUnready
 	staysClosed := outcome.Unreachable(t) && !hasTimeout
 	switch mayBeWorker := isRunning(t) && t.JobIteration == nil && !m.awaitsExit; {
@@ -93,50 +83,19 @@ func (m *serviceMonitor) deadline(s state, t swarm.Task, hasTimeout bool) time.T
 	return time.Time{}
 }
 
-// headline returns the first line of the notice. deadline is by the cluster's clock, and may be zero.
+// headline says what is awaited. deadline is by the cluster's clock, and may be zero.
 func (w *Waiter) headline(ctx context.Context, what string, deadline time.Time) string {
-	w.once(stillWaiting)
-	if !deadline.IsZero() {
-		deadline = time.Now().Add(deadline.Sub(w.ClusterTime(ctx)))
+	if deadline.IsZero() {
+		return "Waiting: " + screen.Plain(what)
 	}
-	limit, hasLimit := ctx.Deadline()
-	isSooner := deadline.IsZero() || limit.Before(deadline)
-	if hasLimit && isSooner {
-		deadline = limit
+	left := deadline.Sub(w.ClusterTime(ctx))
+	if limit, hasLimit := ctx.Deadline(); hasLimit {
+		left = min(left, time.Until(limit))
 	}
-	until := "with no fixed deadline"
-	if left := time.Until(deadline).Round(time.Second); !deadline.IsZero() {
-		until = fmt.Sprintf("for up to %s (until %s)", max(left, 0), deadline.Format(time.TimeOnly))
-	}
-	return stillWaiting + ", " + until + ": " + screen.Plain(what)
+	return fmt.Sprintf("Waiting for up to %s: %s", max(left.Round(time.Second), 0), screen.Plain(what))
 }
 
-// undoHint says how to undo the change, unless the command has said so.
-func (w Waiter) undoHint(ctx context.Context, svc swarm.Service) string {
-	hint := "To roll back now, run 'miniswarm service rollback " + svc.Spec.Name + "'."
-	switch {
-	case w.UndoHint != nil:
-		hint = w.UndoHint(ctx)
-	case w.Rollback, svc.JobStatus != nil: // a rollback would bring back the bad version, or run the job again
-		hint = ""
-	case svc.PreviousSpec == nil:
-		hint = "There is no previous version to roll back to; you can update or remove the service at any time."
-	}
-	return w.once(strings.TrimSpace("Ctrl-C undoes nothing. " + hint))
-}
-
-// Announce prints the notice, once, for a wait that is not for a service. It needs an UndoHint.
-func (w *Waiter) Announce(ctx context.Context, what string, deadline time.Time) {
-	if w.once(what) != "" {
-		fmt.Fprintln(w.Err, joinLines(w.headline(ctx, what, deadline), w.undoHint(ctx, swarm.Service{})))
-	}
-}
-
-// Announce is [Waiter.Announce] for a release whose services are ready.
+// Announce says what a release waits for whose services are ready.
 func (r *Rollout) Announce(ctx context.Context, what string, deadline time.Time) {
-	if r.board.quiet {
-		fmt.Fprintln(r.w.Out, "Waiting:", what)
-	} else {
-		r.w.Announce(ctx, what, deadline)
-	}
+	r.w.progress(r.w.headline(ctx, what, deadline))
 }

@@ -2,6 +2,7 @@ package converge
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -9,13 +10,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/docker/cli/cli/streams"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
 )
 
-func TestLongWaitNamesItsDeadlineAndTheWayBack(t *testing.T) {
+func TestLongWaitIsProgressWithItsLimit(t *testing.T) {
 	unreachable := withError(runsAfter(0), 7, "closed")
 	held := edited(unreachable, func(svc *swarm.Service, t *swarm.Task) {
 		svc.PreviousSpec, svc.UpdateStatus = &swarm.ServiceSpec{}, &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
@@ -27,10 +29,12 @@ func TestLongWaitNamesItsDeadlineAndTheWayBack(t *testing.T) {
 		want     string
 	}{
 		"quick":     {timeline: runsAfter(20 * time.Second)},
-		"slow pull": {runsAfter(time.Hour), 0, `no fixed deadline: web.1 is preparing\n.*no previous version`},
-		"new":       {unreachable, 0, `up to 4m30s .*web.1 is running: closed\n.*hello.*\n.*no previous version`},
-		"update":    {held, time.Hour, `up to 4m30s .*web.1 is starting: closed\n.*hello.*\n.*service rollback web'`},
-		"--timeout": {held, time.Minute, `up to 30s `},
+		"slow pull": {runsAfter(time.Hour), 0, `Waiting: web.1 is preparing\n`},
+		"new":       {unreachable, 0, `up to 4m30s: web.1 is running: closed\n.*hello`},
+		"update":    {held, time.Hour, `up to 4m30s: web.1 is starting: closed\n.*hello`},
+		"--timeout": {held, time.Minute, `up to 30s: `},
+		"the node's limit": {withError(held, 7, statuscode.TimeToListen.Text(time.Minute, 80)), time.Hour,
+			`Waiting: web.1 is starting: not ready yet: it has 1m0s`},
 	} {
 		for command, wait := range commands {
 			synctest.Test(t, func(t *testing.T) {
@@ -42,10 +46,16 @@ func TestLongWaitNamesItsDeadlineAndTheWayBack(t *testing.T) {
 					defer cancel()
 				}
 				r, _, out := startRollout(t, map[string]timeline{"web": c.timeline})
-				_ = wait(ctx, r)
+				var warnings strings.Builder
+				r.w.Err, r.board.w.Err = streams.NewOut(&warnings), streams.NewOut(&warnings)
+				err := wait(ctx, r)
 				got, notices := out.String(), min(len(c.want), 1)
-				if !regexp.MustCompile(c.want).MatchString(got) || strings.Count(got, stillWaiting) != notices {
-					t.Errorf("%s, %s:\n%s", command, name, got)
+				if !regexp.MustCompile(c.want).MatchString(got) || strings.Count(got, "web.1 is") != notices ||
+					warnings.Len() > 0 || strings.Contains(got, "roll") {
+					t.Errorf("%s, %s:\n%s%s", command, name, got, &warnings)
+				}
+				if _, ok := errors.AsType[Undo](err); command == "service update" && ok != (c.limit != 0) {
+					t.Errorf("%s: after Ctrl-C, got %v", name, err)
 				}
 			})
 		}

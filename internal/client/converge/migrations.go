@@ -45,6 +45,12 @@ func (w Waiter) AwaitMigrations(ctx context.Context, stack filters.Args, expired
 	}
 }
 
+// RunsMigration reports whether a service of a stack is known to run a migration.
+func (w Waiter) RunsMigration(ctx context.Context, stack filters.Args) bool {
+	running, _ := w.runningMigration(ctx, stack)
+	return running.name != ""
+}
+
 // migration is a service that a rollback waits for.
 type migration struct {
 	name      string

@@ -119,8 +119,11 @@ func (p *progressPrinter) message(m message) {
 	_, _ = p.frames.Write(append(text, '\n'))
 }
 
-// notice prints a text that stays. On a terminal it goes through Docker's display, which would overwrite it otherwise.
-func (p *progressPrinter) notice(text string) {
+// notice prints a text that stays to standard error.
+func (p *progressPrinter) notice(text string) { p.print(p.errs, text) }
+
+// print prints a text that stays. On a terminal it goes through Docker's display, which would overwrite it otherwise.
+func (p *progressPrinter) print(to io.Writer, text string) {
 	if p.frames != nil {
 		for line := range strings.Lines(text) {
 			p.message(message{Status: strings.TrimSuffix(line, "\n")})
@@ -128,7 +131,7 @@ func (p *progressPrinter) notice(text string) {
 	} else if text != "" {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		fmt.Fprintln(p.errs, text)
+		fmt.Fprintln(to, text)
 	}
 }
 

@@ -50,9 +50,8 @@ func (w Waiter) Replacements(ctx context.Context, node, service string, slots []
 		}
 		monitor.recordFailures(svc, tasks)
 		svc.UpdateStatus = nil // a drain also moves the replicas of a paused update
-		if notice := monitor.explainLongWait(ctx, &w, state{service: svc, tasks: tasks}); notice != "" {
-			fmt.Fprintln(w.Err, notice)
-		}
+		w.ShowStops(ctx)
+		w.progress(monitor.explainLongWait(ctx, &w, state{service: svc, tasks: tasks}))
 		return false, w.evaluate(ctx, svc, tasks).Err()
 	})
 	if err == nil {

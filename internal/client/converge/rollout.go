@@ -3,6 +3,7 @@ package converge
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -18,7 +19,7 @@ import (
 const rolloutInterval = 100 * time.Millisecond
 
 // Rollout waits for many services at once, as for "stack deploy", and prints a line for each. A service is "open" until
-// its wait has ended. However many services there are, one poll takes three requests, one after the other, so that a
+// its wait has ended. However many services there are, one poll takes a few requests, one after the other, so that a
 // command over ssh needs no further login. One goroutine uses a Rollout.
 type Rollout struct {
 	w        Waiter
@@ -179,6 +180,7 @@ func (r *Rollout) pollOnce(ctx context.Context, mayGiveUp func(*trackedService) 
 	if err != nil {
 		return err
 	}
+	r.w.pollStops(ctx, r.board.notice)
 	var ready []*trackedService
 	for _, f := range open {
 		s, exists := states[f.ID]
@@ -205,7 +207,10 @@ func (r *Rollout) pollOnce(ctx context.Context, mayGiveUp func(*trackedService) 
 			r.adviseInitStep(f, s.tasks)
 			ready = append(ready, f)
 		case !r.board.quiet:
-			r.board.notice(f.monitor.explainLongWait(ctx, &r.w, s))
+			f.showStop(r.w.stopText(f.ID))
+			if lines := f.monitor.explainLongWait(ctx, &r.w, s); lines != "" {
+				fmt.Fprintln(r.board, lines)
+			}
 		}
 	}
 	r.succeed(ctx, ready)

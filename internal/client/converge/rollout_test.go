@@ -105,6 +105,7 @@ func startRollout(t *testing.T, stories map[string]timeline) (*Rollout, *storyDa
 	t.Cleanup(func() { cl.Close(); server.Close() })
 	stream := streams.NewOut(out)
 	w := Waiter{Client: d, Out: stream, Err: stream, Terminal: stream, Since: d.began, Shown: make(map[string]bool)}
+	w.Began = d.began
 	return w.Rollout(false, 2), d, out
 }
 
@@ -215,7 +216,7 @@ func TestWhenARolloutEnds(t *testing.T) {
 				*svc.Spec.Mode.Replicated.Replicas = 0
 				old := task(svc, 0, running, -time.Hour)
 				if age >= s {
-					old.DesiredState = swarm.TaskStateRemove
+					old.DesiredState, old.UpdatedAt = swarm.TaskStateRemove, svc.UpdatedAt.Add(s)
 				}
 				if age >= 3*s {
 					old.Status.State = swarm.TaskStateShutdown
@@ -254,6 +255,7 @@ func TestWhenARolloutEnds(t *testing.T) {
 				r.Add(Written{ID: "web", Name: "web", Headline: "web", Unchanged: c.unchanged})
 				err := r.Wait(t.Context())
 				r.Close()
+				r.AwaitStops(t.Context())
 				if (err != nil) != (c.err != "") || !strings.Contains(fmt.Sprint(err), c.err) {
 					t.Errorf("the error is %v, want %q", err, c.err)
 				}

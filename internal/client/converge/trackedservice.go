@@ -31,7 +31,6 @@ type trackedService struct {
 	ended, ready bool
 	err          error
 	closedPorts  []swarm.PortConfig // when it was ready
-	stopDeadline time.Time          // for the replicas that were scaled away
 	loggedStatus string             // in the last "Waiting" line
 	loggedAt     time.Time
 }
@@ -78,8 +77,6 @@ func (f *trackedService) observe(svc swarm.Service, tasks []swarm.Task, result o
 		return false, nil
 	case errorrate.IsAwaited(&svc):
 		f.status += "; watching the error rate"
-	case result.State == outcome.Succeeded && f.awaitsRemovedReplicas(tasks, time.Now()):
-		f.status += "; stopping the removed replicas"
 	case result.State == outcome.Succeeded:
 		if c.Running+c.Complete == c.Needed { // the tasks may be older than the result
 			f.status = countText(c, svc, counted)
@@ -101,21 +98,11 @@ func (f *trackedService) observe(svc swarm.Service, tasks []swarm.Task, result o
 	return false, nil
 }
 
-// stopWait limits the wait for removed replicas, whose node may be down, or whose grace period may be long.
-const stopWait = 15 * time.Second
-
-// awaitsRemovedReplicas reports whether replicas that were scaled away still run, and are still waited for.
-func (f *trackedService) awaitsRemovedReplicas(tasks []swarm.Task, now time.Time) bool {
-	isStopping := func(t swarm.Task) bool {
-		return t.DesiredState == swarm.TaskStateRemove && t.Status.State == swarm.TaskStateRunning
+// showStop adds what an old replica has time for to a status that has no other reason for a delay.
+func (f *trackedService) showStop(text string) {
+	if status := strings.Replace(f.status, f.phase, "", 1); text != "" && !strings.Contains(status, ";") {
+		f.status += "; " + text
 	}
-	if f.Unchanged || !slices.ContainsFunc(tasks, isStopping) {
-		return false
-	}
-	if f.stopDeadline.IsZero() {
-		f.stopDeadline = now.Add(stopWait)
-	}
-	return now.Before(f.stopDeadline)
 }
 
 // fullStatus adds to the status why a replica has failed, unless the service's error says so.

@@ -3,7 +3,6 @@ package converge
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -40,18 +39,4 @@ func TestStatusSaysThatAnExitIsAwaited(t *testing.T) {
 			t.Errorf("got %q, %v, want %q", f.status, err, want)
 		}
 	}
-}
-
-func TestRemovedReplicasAreAwaitedBriefly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var f trackedService
-		tasks := []swarm.Task{{DesiredState: swarm.TaskStateRemove, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}
-		for _, want := range []bool{false, true} {
-			ready, err := f.observe(swarm.Service{}, tasks, outcome.Result{State: outcome.Succeeded})
-			if err != nil || ready != want {
-				t.Errorf("ready is %t, want %t: %v", ready, want, err)
-			}
-			time.Sleep(stopWait)
-		}
-	})
 }

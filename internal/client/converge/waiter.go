@@ -34,8 +34,8 @@ type Waiter struct {
 	// IsNewNote reports whether the user has yet to see a note, a warning about something that may be intended, for a
 	// service. If it is nil, all notes are printed.
 	IsNewNote func(service, text string) bool
-	// UndoHint says how to undo the change during a long wait. If it is nil, the hint is about the service alone.
-	UndoHint func(context.Context) string
+	// Stopped lists the tasks that the command may stop. If it is nil, they are those of the written services.
+	Stopped func(context.Context) ([]swarm.Task, error)
 	// IsOvertaken, if set, reports whether a newer command has taken over the services.
 	IsOvertaken func(context.Context) bool
 	// Shown has the hints that the command has printed, and is shared by its waiters. If it is nil, hints are repeated.
@@ -45,10 +45,15 @@ type Waiter struct {
 	oldLeader bool
 	// clockOffset is how far the cluster's clock is ahead, nil until that is needed.
 	clockOffset *time.Duration
+	// stops has the replicas that were stopping at stopsRead.
+	stops     []stop
+	stopsRead time.Time
 }
 
 // Changes is what a command has done to services.
 type Changes struct {
+	// Began is when the command has connected, by this machine's clock.
+	Began time.Time
 	// Written has the ids of the created and updated services, in that order.
 	Written []string
 	// Forced has the ids of the services that were updated with --force.
@@ -103,4 +108,18 @@ func (w Waiter) once(hint string) string {
 		w.Shown[hint] = true
 	}
 	return hint
+}
+
+// progress prints lines about a normal wait, if there are any.
+func (w Waiter) progress(lines string) {
+	if lines != "" {
+		fmt.Fprintln(w.Out, lines)
+	}
+}
+
+// warn prints a warning, if there is one.
+func (w Waiter) warn(text string) {
+	if text != "" {
+		fmt.Fprintln(w.Err, text)
+	}
 }

@@ -38,7 +38,7 @@ const announceAfter = 15 * time.Second
 func (r *release) waiter(ctx context.Context) converge.Waiter {
 	w := r.env.Waiter()
 	w.OfRelease, w.Since, w.FailFast = r.id != "", r.since, r.rollsBack
-	w.UndoHint, w.IsOvertaken = r.undoHint, r.isOvertaken
+	w.IsOvertaken = r.isOvertaken
 	if w.Since.IsZero() {
 		w.Since = w.ClusterTime(ctx)
 	}
@@ -86,7 +86,7 @@ func (r *release) awaitOutcome(ctx context.Context, rollout *converge.Rollout) e
 	if r.outcome.State == cluster.ReleaseFailed {
 		return r.explain(ctx, rollout, errors.New(r.outcome.Reason))
 	}
-	r.closedPorts = rollout.ClosedPorts(ctx)
+	r.closedPorts, r.rollout = rollout.ClosedPorts(ctx), rollout
 	return nil // the last report tells what has superseded a release
 }
 
@@ -118,7 +118,7 @@ func (r *release) awaitFailureAction(ctx context.Context, failure error) error {
 	// After an error, the report only lacks these lines.
 	services, _ := r.env.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: filterOf(r.stack)})
 	w := r.waiter(ctx)
-	w.Rollback, w.UndoHint = true, nil
+	w.Rollback = true
 	for _, svc := range services {
 		if !outcome.IsUpdating(svc) || !statuscode.UpdateIn(svc.UpdateStatus).RolledBack {
 			continue

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -50,6 +51,8 @@ type release struct {
 	outcome api.ReleaseOutcome
 	// closedPorts has the published ports that did not respond at its end, by service ID.
 	closedPorts map[string][]swarm.PortConfig
+	// rollout is set once its services are ready, and the leader has accepted it.
+	rollout *converge.Rollout
 	// overtakenBy is the number of a newer release, once a report has told of one.
 	overtakenBy int
 	edits       edits
@@ -73,7 +76,7 @@ func (r *release) record(ctx context.Context, d *deployment, deploy func(context
 	switch {
 	case r.overtakenBy != 0, apierror.Overtaken.Caused(err): // the stack is another command's now
 	case err != nil && errors.Is(ctx.Err(), context.Canceled):
-		return Interrupted(r.whatContinues())
+		return Interrupted(strings.TrimSpace(r.whatContinues() + "\n" + r.undoHint(ctx)))
 	case errors.Is(err, converge.ErrUnknown):
 		return timeout.Explained{Err: advice.Add(err, "%s", r.whatContinues())}
 	case report.State != cluster.ReleaseFailed:
@@ -128,6 +131,9 @@ func (r *release) run(
 		r.number = cmp.Or(recorded.Number, r.number-1)
 	}
 	r.isCanary = recorded.State == cluster.ReleaseCanary
+	if err == nil && r.rollout != nil { // after the last report, so that a slow stop holds up no other release
+		r.rollout.AwaitStops(ctx)
+	}
 	return report, err
 }
 

@@ -128,18 +128,23 @@ func (r *release) rollbackMayHelp(ctx context.Context) bool {
 	return false
 }
 
-// undoHint says how to leave a release that is under way. A rollback gets no hint: it is already the way out.
+// undoHint says after Ctrl-C how to leave a release that is under way, unless whatContinues does.
 func (r *release) undoHint(ctx context.Context) string {
 	history := r.history(ctx)
-	if r.id == "" || len(history) == 0 || history[0].Restores != 0 {
+	if r.rollsBack || len(history) == 0 || history[0].Restores != 0 {
 		return ""
 	}
-	for _, o := range history {
-		if isGood(o) {
-			return fmt.Sprintf("To roll back now, run 'miniswarm stack rollback %s %d'.", r.stack, o.Number)
-		}
+	i := slices.IndexFunc(history, isGood)
+	if i < 0 {
+		return "There is no other successful release to roll back to; you can deploy a fix at any time."
 	}
-	return "There is no other successful release to roll back to; you can deploy a fix at any time."
+	hint := fmt.Sprintf("To roll back now, run 'miniswarm stack rollback %s %d'.", r.stack, history[i].Number)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
+	defer cancel()
+	if r.env.Waiter().RunsMigration(ctx, filterOf(r.stack)) {
+		hint += " That neither waits for the running migration nor undoes it."
+	}
+	return hint
 }
 
 // withSummary ends the error of a failed release with its number, what visitors get now, and the next step.

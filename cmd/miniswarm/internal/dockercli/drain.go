@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
@@ -56,6 +55,10 @@ func addDrainWait(rc *recordingCLI, update *cobra.Command) {
 		if err = waitForDrain(ctx, rc, node.ID, args[0], tasks); errors.Is(err, converge.ErrStranded) {
 			return err
 		}
+		if err != nil && errors.Is(context.Cause(ctx), context.Canceled) { // the error will not be printed
+			fmt.Fprintf(rc.Err(), "Stopped waiting. The drain continues; to end it, run 'miniswarm node update "+
+				"--availability active %s'. Replicas that have moved do not move back.\n", args[0])
+		}
 		return timeout.Advise(ctx, err,
 			"Node %[1]s was updated, but tasks may still run on it; 'miniswarm node ps %[1]s' shows them.", args[0])
 	}
@@ -76,10 +79,7 @@ func waitForDrain(ctx context.Context, rc *recordingCLI, node, name string, task
 		}
 	}
 	w := rc.Waiter()
-	w.UndoHint = func(context.Context) string {
-		return "To end the drain, run 'miniswarm node update --availability active " + name +
-			"'; replicas that have moved do not move back."
-	}
+	w.Stopped = func(ctx context.Context) ([]swarm.Task, error) { return tasklist.Get(ctx, rec, "node", node) }
 	var errs, stranded []error
 	for _, service := range slices.Sorted(maps.Keys(slots)) {
 		if err := w.Replacements(ctx, node, service, slots[service]); errors.Is(err, converge.ErrStranded) {
@@ -91,11 +91,8 @@ func waitForDrain(ctx context.Context, rc *recordingCLI, node, name string, task
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	stopping := time.Now()
 	err = converge.Poll(ctx, func() (bool, error) {
-		if time.Since(stopping) >= converge.LongWait {
-			w.Announce(ctx, "tasks on "+name+" are stopping, each within its stop grace period", time.Time{})
-		}
+		w.ShowStops(ctx)
 		n, _, err := rec.NodeInspectWithRaw(ctx, node)
 		if err != nil || n.Status.State == swarm.NodeStateDown { // such a node does not report that its tasks end
 			return true, err
@@ -105,6 +102,7 @@ func waitForDrain(ctx context.Context, rc *recordingCLI, node, name string, task
 	if err != nil {
 		return err
 	}
+	w.AwaitStops(ctx, false) // for the warnings about the last ones
 	// The leader also knows the replicas that were stranded before this command. An older leader does not.
 	response, _ := daemonclient.NodeWarnings(ctx, rec, api.PlannedNode{ID: node, Spec: &n.Spec})
 	if len(response.Warnings) == 0 {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/streams"
@@ -85,6 +86,7 @@ func (c *recordingCLI) recorder() *recordingClient {
 	c.once.Do(func() {
 		daemonclient.KeepReasons(c.Cli.Client())
 		c.client = &recordingClient{APIClient: c.Cli.Client(), hints: make(map[string]bool)}
+		c.client.Began = time.Now()
 	})
 	return c.client
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/client/converge"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/client/deploy"
@@ -46,6 +47,10 @@ func adaptRemove(
 		if waits && cmd.Parent().Name() == "service" {
 			removed = serviceIDs(ctx, rec, args)
 		}
+		services := removed
+		if waits && cmd.Parent().Name() == "stack" {
+			services = stackServiceIDs(ctx, rec, args)
+		}
 		rec.showStopped = rc.Err().IsTerminal()
 		err := run(cmd, args)
 		for _, s := range rec.stopped {
@@ -54,6 +59,7 @@ func adaptRemove(
 		if !waits || err != nil && ctx.Err() != nil {
 			return err
 		}
+		showRemoval(ctx, rc, services)
 		step := "'miniswarm task ls' shows the tasks that are left"
 		if cmd.Parent().Name() == "stack" {
 			step = "'miniswarm task ls' and 'miniswarm network ls' show what is left"
@@ -97,6 +103,29 @@ func serviceIDs(ctx context.Context, cl *recordingClient, names []string) []stri
 		}
 	}
 	return ids
+}
+
+// stackServiceIDs is serviceIDs for the services of stacks.
+func stackServiceIDs(ctx context.Context, cl *recordingClient, stacks []string) (ids []string) {
+	services, _ := cl.ServiceList(ctx, swarm.ServiceListOptions{}) // only for the progress
+	for _, svc := range services {
+		if slices.Contains(stacks, svc.Spec.Labels[stacklabel.Key]) {
+			ids = append(ids, svc.ID)
+			cl.RememberName(svc.ID, svc.Spec.Name)
+		}
+	}
+	return ids
+}
+
+// showRemoval says what the replicas of removed services have time for, while they stop.
+func showRemoval(ctx context.Context, rc *recordingCLI, services []string) {
+	w := rc.Waiter()
+	w.Out = w.Err // scripts read the names of what was removed
+	w.Stopped = func(ctx context.Context) ([]swarm.Task, error) {
+		tasks, err := tasklist.Get(ctx, w.Client) // the daemon filters only by services that exist
+		return slices.DeleteFunc(tasks, func(t swarm.Task) bool { return !slices.Contains(services, t.ServiceID) }), err
+	}
+	w.AwaitStops(ctx, false)
 }
 
 // NetworkRemove adds the name of the service that uses the network to the daemon's refusal, and records the error.

@@ -126,6 +126,9 @@ func (n Noun) printInterrupted(w io.Writer, cmd *cobra.Command, err error) {
 	}
 	fmt.Fprintf(w, "Stopped waiting. Any changes already sent continue; to follow them, run:\n    miniswarm %s %s\n",
 		n.Name, follow)
+	if undo, ok := errors.AsType[converge.Undo](err); ok {
+		fmt.Fprintln(w, undo)
+	}
 	if n.Name == "stack" && cmd.Name() == "rollback" {
 		fmt.Fprintln(w, "If some services were still waiting for others, repeat the command with the release's number.")
 	}

@@ -39,12 +39,15 @@ func waitForConvergence(rc *recordingCLI, cmd *cobra.Command) {
 		if detach {
 			return errs[0]
 		}
+		w := rc.Waiter()
 		for _, id := range rec.Written {
-			if err := rc.Waiter().Service(cmd.Context(), id, quiet); err != nil {
-				errs = append(errs, err)
-			}
+			errs = append(errs, w.Service(cmd.Context(), id, quiet))
 		}
-		return errors.Join(errs...)
+		if err := errors.Join(errs...); err != nil {
+			return err
+		}
+		w.AwaitStops(cmd.Context(), quiet)
+		return nil
 	}
 }
 

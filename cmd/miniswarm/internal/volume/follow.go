@@ -47,13 +47,13 @@ func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet, d
 		}
 		name := cmp.Or(plural.FirstFew(plan.Replicas, 1), volumesText(plan.Volumes))
 		line := progressLine{out: dc.Terminal(), name: name, brief: brief}
-		began, announced := time.Now(), make(map[bool]bool) // by Ended, which changes the way back
+		began, announced := time.Now(), make(map[bool]bool) // by Ended: first the data is awaited, then the replicas
 		t, err := awaitTransfer(ctx, dc, plan.ID, func(t api.Transfer) {
 			plans[i].Done = t.Ended // then it cannot be canceled
 			if !quiet && !announced[t.Ended] && time.Since(began) >= converge.LongWait {
 				began, announced[t.Ended] = time.Now(), true
 				line.clear()
-				announceLongWait(ctx, dc.Err(), name, t)
+				announceLongWait(dc.Out(), name, t)
 			}
 			if !quiet {
 				line.show(t)
@@ -92,21 +92,15 @@ func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet, d
 	return errors.Join(errs...)
 }
 
-// announceLongWait says what a transfer waits for, and how to undo it.
-func announceLongWait(ctx context.Context, out *streams.Out, name string, t api.Transfer) {
-	what, undo := name+": "+stepText(t), ""
+// announceLongWait says what a transfer waits for.
+func announceLongWait(out io.Writer, name string, t api.Transfer) {
+	what := name + ": " + stepText(t)
 	for _, r := range t.Replicas {
 		if !r.Running {
 			what += "; " + r.Name + ": " + r.Problem
 		}
 	}
-	if !t.Ended {
-		undo = fmt.Sprintf("To cancel, run 'miniswarm volume %s %s --cancel'.", verb(t.Kind), t.Volumes[0])
-	} else if t.Kind == cluster.TransferMove && t.Error == "" {
-		undo = fmt.Sprintf("To move back while %s is active, run 'miniswarm volume move %s %[1]s'.", t.From, t.Volumes[0])
-	}
-	w := converge.Waiter{Err: out, UndoHint: func(context.Context) string { return undo }}
-	w.Announce(ctx, what, time.Time{})
+	fmt.Fprintln(out, "Waiting:", screen.Plain(what))
 }
 
 // awaitTransfer returns the transfer when it has ended, and its replicas run or are stuck.
