@@ -29,6 +29,7 @@ func isNewImage(t *cluster.Task) bool { return t.Spec.ContainerSpec.Image == "ap
 func (s *visitedSim) release(settings string) (end swarm.UpdateStatus, took time.Duration, old int) {
 	s.tallies = map[uint64][]usage.Tally{}
 	s.planner.Tallies = func(string) map[uint64][]usage.Tally { return s.tallies }
+	s.planner.Reset(s.state.Snapshot()) // as a leader does
 	s.runScript("node add n1 n2\n\nnode upgrade n1 n2\n\nnetwork add ingress ingress")
 	s.runScript("service web domain=a.test:80 " + settings)
 	s.visit(30)

@@ -83,8 +83,9 @@ func New(opts Options) *Planner {
 // Reset replaces everything the planner knows by snap, as a new leader does, and marks all of it for the next pass.
 // Events with an index up to snap.Index must not be observed afterwards.
 func (p *Planner) Reset(snap *cluster.Snapshot) {
+	tallies := p.Tallies
 	*p = *New(Options{StopTimeout: p.clock.stopTimeout})
-	p.firstPass = true
+	p.Tallies, p.firstPass = tallies, true
 	p.observeCluster(snap.Cluster())
 	p.accounts.SetIndex(snap.Index())
 	for n := range snap.Nodes() {
