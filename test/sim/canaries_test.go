@@ -94,6 +94,11 @@ func (c canaryRun) web() *cluster.Service { return c.w.newestSnapshot().ServiceN
 // scale may fail, as any request during faults.
 func (c canaryRun) scale(ctx context.Context, replicas int) {
 	svc := c.web()
+	for t := range c.w.newestSnapshot().TasksOfService(svc.ID) {
+		if t.DesiredState == swarm.TaskStateRemove && t.Live() {
+			return // as in Swarm, its slot would be filled before it has stopped, which I4 does not expect
+		}
+	}
 	spec := svc.Spec
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(replicas))}
 	path := fmt.Sprintf("/services/%s/update?version=%d", svc.ID, svc.Version.Index)
