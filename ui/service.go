@@ -12,8 +12,10 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -54,7 +56,10 @@ type serviceDetails struct {
 
 func (m *moment) serviceView(s *cluster.Service) serviceView {
 	v := serviceView{ID: s.ID, Name: s.Spec.Name, Color: m.source.color(s.Spec.Name), Image: imageOf(s)}
-	if s.UpdateStatus != nil {
+	switch {
+	case s.HasCanary() && !outcome.IsUpdating(s.Service) && !outcome.IsPaused(s.UpdateStatus):
+		v.Update = "canary"
+	case s.UpdateStatus != nil:
 		v.Update = strings.ReplaceAll(string(s.UpdateStatus.State), "_", " ")
 	}
 	for t := range m.snap.TasksOfService(s.ID) {
@@ -157,8 +162,8 @@ func (m *moment) serviceDetails(id string) any {
 		return absent
 	}
 	d := serviceDetails{Kind: "service", Service: m.serviceView(s), Facts: factsOf(s)}
-	if s.UpdateStatus != nil {
-		d.UpdateMessage = s.UpdateStatus.Message
+	if status := specs.ShownUpdateStatus(s); status != nil {
+		d.UpdateMessage = status.Message
 	}
 	d.Volumes = volumesOf(m.volumes(), func(e volumelist.Entry) bool {
 		return slices.ContainsFunc(e.Services, func(user volumelist.Service) bool { return user.ID == id })

@@ -30,6 +30,33 @@ func TestReplicasThatHaveEnded(t *testing.T) {
 	}
 }
 
+func TestCanaryIsAProblemOnlyIfItFails(t *testing.T) {
+	for stored, want := range map[swarm.UpdateState][3]string{
+		swarm.UpdateStateUpdating:  {"updating", "", "stored"},
+		swarm.UpdateStateCompleted: {"canary", "", "update paused: a canary of 1 of 2 replicas has the new version"},
+		swarm.UpdateStatePaused:    {"paused", "stored", "stored"},
+	} {
+		state, n, svc := cluster.NewState(), &cluster.Node{}, &cluster.Service{CanarySlots: []int{1}}
+		n.ID, n.Status.State = "n1", swarm.NodeStateReady
+		svc.ID, svc.Spec.Mode.Replicated = "s1", &swarm.ReplicatedService{Replicas: new(uint64(2))}
+		svc.PreviousSpec, svc.UpdateStatus = new(svc.Spec), &swarm.UpdateStatus{State: stored, Message: "stored"}
+		svc.SpecVersion.Index, svc.Spec.TaskTemplate.ForceUpdate = 5, 1
+		state.Restore(n)
+		state.Restore(svc)
+		for slot, id := range map[int]string{1: "t1", 2: "t2"} {
+			task := &cluster.Task{SpecVersion: svc.ForSlot(slot).SpecVersion}
+			task.ID, task.ServiceID, task.NodeID, task.Slot = id, svc.ID, n.ID, slot
+			task.Spec = svc.ForSlot(slot).Spec.TaskTemplate
+			task.DesiredState, task.Status.State = swarm.TaskStateRunning, swarm.TaskStateRunning
+			state.Restore(task)
+		}
+		m := &moment{source: &source{colors: map[string]int{}}, snap: state.Snapshot()}
+		d := m.serviceDetails(svc.ID).(serviceDetails)
+		expectEqual(t, string(stored), [3]string{d.Service.Update, d.Service.Problem, d.UpdateMessage}, want)
+		expectEqual(t, "versions", d.Tasks[0].Version+", "+d.Tasks[1].Version, "v5 (new), v0 (old)")
+	}
+}
+
 func TestWaitingIsSaidOnce(t *testing.T) {
 	expectEqual(t, "volume", waitText("db.1", "waits for node vm3"), "db.1 waits for node vm3")
 	expectEqual(t, "others", waitText("db.1", "no suitable node"), "db.1 waits: no suitable node")

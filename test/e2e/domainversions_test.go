@@ -6,12 +6,12 @@ import (
 	"testing"
 )
 
-// twoVersions holds an update that changes only a variable, and reads the same names from each command.
+// twoVersions starts a canary that changes only a variable, and reads the same names from each command.
 func (c *domainLab) twoVersions(t *testing.T) {
 	c.miniswarm(t, "vm1", "service", "update", "-d", "--domain-log", "shop")
-	c.miniswarm(t, "vm1", "service", "update", "-d", "--env-add", "MODEL=2", "--update-parallelism", "1",
-		"--update-delay", "1h", "shop")
-	summary := regexp.MustCompile(`shop has 2 versions; running replicas: 1 of (v\d+) \(new\), 2 of (v\d+) \(old\)`)
+	c.miniswarm(t, "vm1", "service", "update", "-d", "--env-add", "MODEL=2", "--canary", "1", "shop")
+	summary := regexp.MustCompile(`shop has 2 versions; running replicas: 1 of (v\d+) \(new\), 2 of (v\d+) \(old\)` +
+		`\nshop: a canary of 1 of 3 replicas`)
 	var names []string
 	eventually(t, "service ls names both versions", stepTimeout, func() error {
 		out := c.printed(t, "service", "ls")
@@ -42,7 +42,6 @@ func (c *domainLab) twoVersions(t *testing.T) {
 					return fmt.Errorf("no %s in %s", name, out)
 				}
 			}
-			t.Log("\n" + out)
 			return nil
 		})
 	}

@@ -89,7 +89,7 @@ function serviceChip({ id, name, color, running, wanted, problem, update }) {
     onclick: () => select(selected ? null : { kind: 'service', id }),
   }, swatch(color), h('b', {}, name), h('span', { class: problem ? 'bad' : 'dim' }, running, '/', wanted),
   used !== null && h('span.dim', {}, `${cpus(used)} CPU`),
-  /updating|started|paused/.test(update) && h('span.warn', {}, update));
+  /updating|started|paused|canary/.test(update) && h('span.warn', {}, update));
 }
 
 /** @param {Partial<typeof state>} changes */
