@@ -8,6 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 )
 
 // This file adds a service's domains to its entry in the routing table, and to each backend (replica) the container
@@ -44,7 +45,7 @@ func (d *serviceDomains) addPorts(b *protocol.Backend, t *cluster.Task) {
 	if len(d.list) == 0 {
 		return
 	}
-	b.OnTrial = t.Running() && t.SpecVersion == d.obj.SpecVersion && errorrate.ByDefault(&d.obj.Service)
+	b.OnTrial = t.Running() && errorrate.ByDefault(&d.obj.Service) && !readiness.IsOutdated(t, d.obj)
 	exposed := protocol.ExposedPortsOf(t)
 	own, known := d.own[t.SpecVersion.Index]
 	if !known {

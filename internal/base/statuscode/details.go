@@ -109,6 +109,9 @@ func SetUpdate(snap *cluster.Snapshot, s *cluster.Service, status swarm.UpdateSt
 // yet, but is not stuck: the leader continues or pauses it. u may be nil.
 func AwaitsTurn(u *swarm.UpdateStatus) bool { return u != nil && AwaitsMember.In(u.Message) }
 
+// IsCanary reports whether a paused update of Docker's API is a canary. Managers have [cluster.Service.HasCanary].
+func IsCanary(u *swarm.UpdateStatus) bool { return u != nil && Canary.In(u.Message) }
+
 // BlockingMember returns the other store member because of which an update with this message has ended, or "".
 func BlockingMember(message string) string {
 	return cmp.Or(MemberFailed.Object(message), MemberLate.Object(message))

@@ -55,7 +55,8 @@ func (m *serviceMonitor) taskHint(t swarm.Task) string {
 // nextStep says what becomes of a service whose wait has ended with err because of t, and what to do. It may return "".
 func (w Waiter) nextStep(svc swarm.Service, t swarm.Task, err error) string {
 	name, failsRequests := svc.Spec.Name, errorrate.Failed(&cluster.Service{Service: svc})
-	isPaused := svc.JobStatus == nil && svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused
+	u := svc.UpdateStatus
+	isPaused := svc.JobStatus == nil && u != nil && u.State == swarm.UpdateStatePaused && !statuscode.IsCanary(u)
 	switch {
 	case isPaused && !w.OfRelease && !w.FailFast && statuscode.ReadyTimeout.In(t.Status.Err):
 		return w.readyTimeoutHint(svc, t) +

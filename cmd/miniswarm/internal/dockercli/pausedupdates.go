@@ -99,7 +99,7 @@ func printPausedUpdate(w io.Writer, svc swarm.Service) {
 		fmt.Fprintf(w, "%s: %s\n  To see why:               miniswarm service ps %[1]s\n", name, reason)
 		return
 	}
-	if statuscode.Canary.In(reason) {
+	if statuscode.IsCanary(svc.UpdateStatus) {
 		_, reason, _ = statuscode.Paused.Cut(reason)
 		fmt.Fprintf(w, "%s%s\n"+
 			"  To compare the versions:  miniswarm service stats %[1]s\n"+

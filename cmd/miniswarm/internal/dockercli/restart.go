@@ -51,7 +51,7 @@ func forceUpdate(ctx context.Context, cl client.APIClient, name string, warnings
 	}
 	// Another update would replace the spec that a rollback returns to.
 	// The leader refuses that during a canary.
-	if u := svc.UpdateStatus; u != nil && u.State == swarm.UpdateStatePaused && !statuscode.Canary.In(u.Message) {
+	if u := svc.UpdateStatus; u != nil && u.State == swarm.UpdateStatePaused && !statuscode.IsCanary(u) {
 		if svc.JobStatus != nil {
 			return failedJobError(svc)
 		}
