@@ -374,10 +374,10 @@ func (r *runner) showError(err error) {
 }
 
 // showStopping shows in the status of a running task how long its process may take to exit.
-func (r *runner) showStopping(grace time.Duration) {
+func (r *runner) showStopping(kill docker.Kill) {
 	if t, st := r.current(); st.State == swarm.TaskStateRunning && !t.Wanted() && !r.isRemoved() {
 		r.update(func(st *swarm.TaskStatus) {
-			st.Message, r.cause = statuscode.Stopping.Text(grace), cluster.CauseStopping
+			st.Message, r.cause = kill.Pending(), cluster.CauseStopping
 		})
 	}
 }

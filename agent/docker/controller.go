@@ -27,8 +27,8 @@ type Controller struct {
 	IPv6Changed func()
 	// ListensUnhealthy, if set, is called when the starting container has listened for a while without being healthy.
 	ListensUnhealthy func()
-	// Stopping, if set, is called during Shutdown with the grace period of a process that has not exited at once.
-	Stopping func(grace time.Duration)
+	// Stopping, if set, is called during Shutdown with the kill that awaits a process which has not exited at once.
+	Stopping func(Kill)
 
 	// Readiness has the leader's criteria for when the container is ready. Problem is called with the reason why it is
 	// not. The reason is "" in the first seconds of the wait, and once a running container meets the criteria. Problem

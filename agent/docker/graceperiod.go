@@ -32,6 +32,14 @@ func (k *Kill) Status() (string, cluster.Cause) {
 	return statuscode.Killed.Text(k.Grace), cluster.CauseKilled
 }
 
+// Pending returns the message for the task's status before the kill.
+func (k *Kill) Pending() string {
+	if k.Handling {
+		return statuscode.Stopping.Text(k.Grace)
+	}
+	return statuscode.Stopping.Text(k.Grace) + ", " + statuscode.SignalIgnored.Text()
+}
+
 // Killed returns how Shutdown has killed the container, nil if it has not.
 func (c *Controller) Killed() *Kill { return c.kill }
 
@@ -74,7 +82,7 @@ func (c *Controller) watchStop(ctx context.Context, kill Kill, isWorker bool, ca
 		kill = ignored
 	}
 	if c.Stopping != nil {
-		c.Stopping(kill.Grace)
+		c.Stopping(kill)
 	}
 	if !isWorker || !retry.Sleep(ctx, ignored.Grace-slowExit) {
 		return kill

@@ -75,7 +75,7 @@ func TestGracePeriods(t *testing.T) {
 				}
 				c := b.controller(task)
 				var announced time.Duration
-				c.Stopping = func(grace time.Duration) { announced = grace }
+				c.Stopping = func(k docker.Kill) { announced = k.Grace }
 				b.up(c)
 				began := time.Now()
 				program.until = began.Add(tt.handler)

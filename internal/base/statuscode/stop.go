@@ -11,6 +11,8 @@ import (
 type Stop struct {
 	// AwaitsExit is set while the process has its stop signal, and has not exited. Agents report that after a second.
 	AwaitsExit bool
+	// IgnoresSignal is set with AwaitsExit if the process has no handler, so that its kill will cut none.
+	IgnoresSignal bool
 	// Killed is set if the process was killed at the end of its grace period.
 	Killed bool
 	// CutWork is set if requests or a signal handler had not finished. A longer stop_grace_period gives them more time.
@@ -25,6 +27,7 @@ func StopIn(st swarm.TaskStatus) (s Stop) {
 	switch st.State {
 	case swarm.TaskStateRunning:
 		s.AwaitsExit, limit = Stopping.In(st.Message), Stopping.Object(st.Message)
+		s.IgnoresSignal = SignalIgnored.In(st.Message)
 	case swarm.TaskStateShutdown:
 		s.Killed, s.CutWork = Killed.In(st.Message), First(st.Message, HandlerCut, RequestsCut) != nil
 		limit = cmp.Or(Killed.Object(st.Message), RequestsCut.Object(st.Message))

@@ -17,6 +17,8 @@ func TestStopIn(t *testing.T) {
 	}{
 		{running, "started", Stop{}},
 		{running, Stopping.Text(long), Stop{AwaitsExit: true, Limit: long}},
+		{running, Stopping.Text(short) + ", " + SignalIgnored.Text(),
+			Stop{AwaitsExit: true, IgnoresSignal: true, Limit: short}},
 		{shutdown, "shutdown", Stop{}},
 		{shutdown, Killed.Text(short), Stop{Killed: true, Limit: short}},
 		{shutdown, Killed.Text(long) + " " + HandlerCut.Text(), Stop{Killed: true, CutWork: true, Limit: long}},

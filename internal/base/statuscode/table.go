@@ -85,7 +85,11 @@ var (
 )
 
 // Stopping is the message of a running task whose process has got its stop signal, and has not exited at once.
-var Stopping = code("stopping: its process has up to %s to exit", `^stopping: its process has up to (\S+) to exit`)
+// SignalIgnored may follow it.
+var (
+	Stopping      = code("stopping: its process has up to %s to exit", `^stopping: its process has up to (\S+) to exit`)
+	SignalIgnored = code("but ignores the stop signal", `but ignores the stop signal`)
+)
 
 // Messages of tasks that were shut down by force. They are not errors, which would be taken for the reason of a failure.
 // HandlerCut follows Killed.

@@ -40,7 +40,10 @@ type stop struct {
 
 // limit returns what the replica has time for, and how much. It is zero if that is not known.
 func (s stop) limit() (what string, limit time.Duration) {
-	if st := statuscode.StopIn(s.task.Status); st.AwaitsExit {
+	switch st := statuscode.StopIn(s.task.Status); {
+	case st.IgnoresSignal:
+		return "exit", st.Limit
+	case st.AwaitsExit:
 		return "finish its work and exit", st.Limit
 	}
 	return "finish its requests", domain.FinishTime(s.service.Spec.Labels)
@@ -161,6 +164,12 @@ func (w *Waiter) AwaitStops(ctx context.Context, quiet bool) {
 		wait := longestStopWait
 		if _, limit := s.limit(); limit > domain.FinishLimit {
 			wait = stopWait
+		}
+		// Only requests that were awaited for long can have been cut then. A deployment that removes it still waits.
+		hasNoWork := statuscode.StopIn(s.task.Status).IgnoresSignal && time.Since(s.seen) < stopWait
+		isRemoved := w.OfRelease && s.task.DesiredState == swarm.TaskStateRemove
+		if hasNoWork && !isRemoved {
+			return false
 		}
 		return time.Since(began) < wait && w.isRecent(ctx, s.task)
 	}

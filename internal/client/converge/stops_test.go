@@ -72,9 +72,10 @@ func TestAStopIsProgressAndACutIsAWarning(t *testing.T) {
 	}
 }
 
-func TestAStopThatMayTakeHoursIsAwaitedBriefly(t *testing.T) {
+func TestHowLongAStopIsAwaited(t *testing.T) {
 	for message, want := range map[string]time.Duration{
 		statuscode.Stopping.Text(time.Hour): stopWait, statuscode.Stopping.Text(time.Minute): longestStopWait,
+		statuscode.Stopping.Text(time.Minute) + ", " + statuscode.SignalIgnored.Text(): 0,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r, d, _ := startRollout(t, map[string]timeline{"web": stopping(nil, message, time.Hour, "", false)})
