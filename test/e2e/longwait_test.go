@@ -63,7 +63,7 @@ services:`+services) + " " + name
 	waits.Go(func() { run(drain+"vm2", "Waiting", "vm2_app.1 on vm1") })
 	waits.Go(func() { run(drain+"--move-volumes vm3", "Waiting: vm3_app.1") })
 	waits.Go(func() {
-		expectNone(t, run("service update --timeout 45s --env-add LATE=1h site_web", "Waiting", "(more: "), "Ctrl-C")
+		expectNone(t, run("service update --timeout 45s --env-add LATE=1h site_web", "Waiting for up to"), "Ctrl-C")
 		run("service rollback site_web", "exit 0")
 	})
 	var update sync.WaitGroup

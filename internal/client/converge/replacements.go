@@ -60,5 +60,8 @@ func (w Waiter) Replacements(ctx context.Context, node, service string, slots []
 	if cerrdefs.IsNotFound(err) {
 		return nil // the service was removed meanwhile
 	}
+	if ctx.Err() != nil {
+		err = context.Cause(ctx) // err may blame the daemon for the request that was interrupted
+	}
 	return monitor.explain(ctx, w, service, err)
 }
