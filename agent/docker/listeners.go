@@ -3,6 +3,7 @@ package docker
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -11,7 +12,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/engine/healthcheck"
 )
@@ -64,7 +64,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 					"give a slow program a health check")
 			return nil
 		case age >= tasktime.ListenGrace:
-			c.showProblem(statuscode.TimeToListen.Text(longest, closed[0]))
+			c.showProblem(fmt.Sprintf("not ready yet: it has %s to listen on port %d at 0.0.0.0", longest, closed[0]))
 		default:
 			c.showProblem("")
 		}

@@ -64,9 +64,7 @@ var (
 
 // Errors of starting tasks that wait for their health check or the baseline.
 var (
-	NotReadyYet  = code("not ready yet: %s", `^not ready yet: `)
-	TimeToListen = code("not ready yet: it has %s to listen on port %d at 0.0.0.0",
-		`^not ready yet: it has \S+ to listen`)
+	NotReadyYet   = code("not ready yet: %s", `^not ready yet: `)
 	NotHealthyYet = code("not healthy yet: %s", `^not healthy yet: `)
 	HealthOverdue = code("not healthy in time: %s", `^not healthy in time: `)
 )

@@ -13,7 +13,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
-	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -71,7 +70,7 @@ func keyLine(output []string, t swarm.Task) string {
 func (m *serviceMonitor) deadline(s state, t swarm.Task, hasTimeout bool) time.Time {
 	limit, update := settings.ReadyTimeoutOf(s.service.Spec.Labels), s.service.UpdateStatus
 	isUpdating := update != nil && update.State == swarm.UpdateStateUpdating
-	isUnready := outcome.Held(&t) && t.Status.Err != "" && !statuscode.TimeToListen.In(t.Status.Err)
+	isUnready := outcome.Held(&t) && t.Status.Err != "" && s.result.HasBaseline
 	failsUpdate := isUpdating && isUnready
 	staysClosed := outcome.Unreachable(t) && !hasTimeout
 	switch mayBeWorker := isRunning(t) && t.JobIteration == nil && !m.awaitsExit; {

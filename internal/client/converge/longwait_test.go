@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"regexp"
 	"strings"
 	"testing"
@@ -33,7 +34,7 @@ func TestLongWaitIsProgressWithItsLimit(t *testing.T) {
 		"new":       {unreachable, 0, `up to 4m30s: web.1 is running: closed\n.*hello`},
 		"update":    {held, time.Hour, `up to 4m30s: web.1 is starting: closed\n.*hello`},
 		"--timeout": {held, time.Minute, `up to 30s: `},
-		"the node's limit": {withError(held, 7, statuscode.TimeToListen.Text(time.Minute, 80)), time.Hour,
+		"no baseline": {withError(held, 7, "not ready yet: it has 1m0s to listen"), time.Hour,
 			`Waiting: web.1 is starting: not ready yet: it has 1m0s`},
 	} {
 		for command, wait := range commands {
@@ -45,7 +46,12 @@ func TestLongWaitIsProgressWithItsLimit(t *testing.T) {
 					ctx, cancel = context.WithTimeout(ctx, c.limit)
 					defer cancel()
 				}
-				r, _, out := startRollout(t, map[string]timeline{"web": c.timeline})
+				r, d, out := startRollout(t, map[string]timeline{"web": c.timeline})
+				if name == "update" || name == "--timeout" {
+					d.rollouts = func(w http.ResponseWriter, _ *http.Request) {
+						fmt.Fprint(w, `{"web":{"State":"progressing","HasBaseline":true}}`)
+					}
+				}
 				var warnings strings.Builder
 				r.w.Err, r.board.w.Err = streams.NewOut(&warnings), streams.NewOut(&warnings)
 				err := wait(ctx, r)

@@ -111,6 +111,8 @@ type Result struct {
 	// AwaitsExit and ExitOverdue are as in [Rollout].
 	AwaitsExit  time.Duration `json:",omitempty"`
 	ExitOverdue bool          `json:",omitempty"`
+	// HasBaseline is set if an update's replicas must listen as the old ones did, for which they have the ready timeout.
+	HasBaseline bool `json:",omitempty"`
 }
 
 // Err returns nil, or the reason of a failure. The error matches its [Failure].

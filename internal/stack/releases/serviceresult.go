@@ -25,6 +25,12 @@ const conditionStarted = "service_started"
 
 // Evaluate returns the state of a service's rollout for a command, which may be waiting for a release.
 func Evaluate(snap *cluster.Snapshot, svc *cluster.Service, options outcome.Options, now time.Time) outcome.Result {
+	result, baseline := evaluate(snap, svc, options, now), snap.Baseline(svc.ID)
+	result.HasBaseline = baseline != nil && len(baseline.Ports) > 0
+	return result
+}
+
+func evaluate(snap *cluster.Snapshot, svc *cluster.Service, options outcome.Options, now time.Time) outcome.Result {
 	rollout := objects.Rollout(snap, svc, options, now)
 	if rollout.Migrating && outcome.IsMigration(snap, svc) {
 		// An exit code is final. The history need not wait, because it is corrected if the migration fails later.
