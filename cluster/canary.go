@@ -13,7 +13,15 @@ func (s *Service) HasCanary() bool { return len(s.CanarySlots) > 0 && s.Previous
 
 // ForSlot returns the service with the version that a slot is to run. Without a canary, that is s itself.
 func (s *Service) ForSlot(slot int) *Service {
-	if !s.HasCanary() || slices.Contains(s.CanarySlots, slot) {
+	if slices.Contains(s.CanarySlots, slot) {
+		return s
+	}
+	return s.Stable()
+}
+
+// Stable returns the service with the version that runs beside its canary. Without a canary, that is s itself.
+func (s *Service) Stable() *Service {
+	if !s.HasCanary() {
 		return s
 	}
 	stable := *s

@@ -131,8 +131,10 @@ func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, 
 // widens access, and keeps the newer login for the same registry, because the earlier one may have expired.
 func RestorePreviousSpec(s *cluster.Service) {
 	was := *s
-	s.CanarySlots = nil
 	s.Spec = settings.KeepScaled(*was.PreviousSpec, &was.Spec)
+	if was.HasCanary() { // it may have lasted for days, and the load may need the present replicas
+		s.Spec.Mode, s.CanarySlots = was.Spec.Mode, nil
+	}
 	s.Spec.Labels, _ = settings.RestrictionsAfterRollback(s.Spec.Labels, was.Spec.Labels)
 	s.Spec.Labels = volumeplace.GroupAfterRollback(s.Spec.Labels, was.Spec.Labels)
 	s.Spec.Labels = hostdata.Inherit(&s.Spec, was.Spec.Labels)

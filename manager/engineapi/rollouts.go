@@ -56,6 +56,7 @@ func (s *Server) rollouts(c Manager, w http.ResponseWriter, r *http.Request) err
 			if result.State == outcome.Succeeded && domaincheck.IsPending(snap, svc) {
 				result.State = outcome.Progressing
 			}
+			result.Canary = len(svc.CanarySlots)
 			results[id] = result
 		}
 	}

@@ -98,13 +98,14 @@ func checkReference(o cluster.Object, ref string) error {
 // usersOf returns the sorted names of the services that use a version of a secret or config for which counts is true.
 func usersOf(snap *cluster.Snapshot, k cluster.Kind, name string, counts func(id string) bool) (users []string) {
 	for svc := range snap.Services() {
-		for ref := range contentversions.References(&svc.Spec.TaskTemplate) {
-			if ref.Kind == k && ref.Name == name && counts(ref.ID) {
-				users = append(users, svc.Spec.Name)
-				break
+		for _, version := range []*cluster.Service{svc, svc.Stable()} {
+			for ref := range contentversions.References(&version.Spec.TaskTemplate) {
+				if ref.Kind == k && ref.Name == name && counts(ref.ID) {
+					users = append(users, svc.Spec.Name)
+				}
 			}
 		}
 	}
 	slices.Sort(users)
-	return users
+	return slices.Compact(users)
 }

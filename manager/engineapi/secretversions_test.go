@@ -8,6 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
@@ -88,5 +89,19 @@ func TestNewContentUnderTheSameName(t *testing.T) {
 			}
 			w.refused("GET", list+"/"+first, nil, 404, kind+" "+first+" not found")
 		})
+	}
+}
+
+func TestTheStableVersionOfACanaryUsesItsSecrets(t *testing.T) {
+	svc := &cluster.Service{CanarySlots: []int{1}}
+	svc.ID, svc.Spec.Name, svc.PreviousSpec = "api", "api", &swarm.ServiceSpec{}
+	svc.PreviousSpec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+		Secrets: []*swarm.SecretReference{{SecretID: "1", SecretName: "key"}},
+	}
+	state := cluster.NewState()
+	state.Restore(svc)
+	users := usersOf(state.Snapshot(), cluster.KindSecret, "key", func(string) bool { return true })
+	if !slices.Equal(users, []string{"api"}) {
+		t.Errorf("the secret is used by %v", users)
 	}
 }

@@ -176,7 +176,7 @@ func TestACanaryChanges(t *testing.T) {
 	w.want(map[string]int{"api:1": 6})
 
 	w.must(w.update(canaryOf(1), image("api:4")))
-	w.must(w.update(canaryOf(0), image("api:5")))
+	w.must(w.update(specs.CanaryRequest{IsSet: true, InRelease: true}, image("api:5")))
 	w.want(map[string]int{"api:5": 6})
 	w.rollBack()
 	w.want(map[string]int{"api:1": 6})
@@ -251,9 +251,12 @@ func TestOnlyItsOwnCommandsEndACanary(t *testing.T) {
 		"a restart": func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ },
 		"too few":   count(2),
 	} {
-		if err := w.update(unmentioned, change); !strings.Contains(fmt.Sprint(err), "first finish it") {
+		if err := w.update(unmentioned, change); !strings.Contains(fmt.Sprint(err), "to end the canary") {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+	if err := w.update(canaryOf(0), image("api:3")); !strings.Contains(fmt.Sprint(err), "to end the canary") {
+		t.Errorf("another version without the flag: %v", err)
 	}
 	w.must(w.update(unmentioned, count(4)))
 	w.want(map[string]int{"api:1": 2, "api:2": 2})
@@ -262,7 +265,12 @@ func TestOnlyItsOwnCommandsEndACanary(t *testing.T) {
 func TestScalingKeepsTheVersionOfARollback(t *testing.T) {
 	byHand := func(w canaryWorld, n int) { w.must(w.update(unmentioned, count(n))) }
 	byAutoscaler := func(w canaryWorld, n int) { w.must(w.Commit(cluster.UpdateOf(w.api().Scaled(n, "load", w.Now())))) }
-	for name, scale := range map[string]func(canaryWorld, int){"by hand": byHand, "autoscaler": byAutoscaler} {
+	withLabel := func(w canaryWorld, n int) {
+		w.must(w.update(unmentioned, count(n), func(s *swarm.ServiceSpec) { s.Labels = map[string]string{"team": "ml"} }))
+	}
+	for name, scale := range map[string]func(canaryWorld, int){
+		"by hand": byHand, "with a label": withLabel, "autoscaler": byAutoscaler,
+	} {
 		for _, after := range []time.Duration{0, time.Minute} {
 			t.Run(fmt.Sprint(name, " after ", after), func(t *testing.T) {
 				w := newCanaryWorld(t, func(s *swarm.ServiceSpec) {
@@ -283,7 +291,7 @@ func TestScalingKeepsTheVersionOfARollback(t *testing.T) {
 	}
 }
 
-func TestScalingDoesNotTurnARollbackIntoAnUpdate(t *testing.T) {
+func TestScalingDuringARollbackForgetsTheBadVersion(t *testing.T) {
 	w := newCanaryWorld(t)
 	w.must(w.update(unmentioned, image("api:bad")))
 	w.want(map[string]int{"api:bad": 4})
@@ -291,8 +299,15 @@ func TestScalingDoesNotTurnARollbackIntoAnUpdate(t *testing.T) {
 	w.wait(time.Second)
 	w.must(w.update(unmentioned, count(5)))
 	w.want(map[string]int{"api:1": 5})
-	if s := w.api(); s.UpdateStatus.State != swarm.UpdateStateRollbackCompleted ||
-		s.PreviousSpec.TaskTemplate.ContainerSpec.Image != "api:1" {
-		t.Errorf("update: %+v, previous: %+v", s.UpdateStatus, s.PreviousSpec.TaskTemplate.ContainerSpec)
+	if previous := w.api().PreviousSpec.TaskTemplate.ContainerSpec; previous.Image != "api:1" {
+		t.Errorf("a failure would roll back to %s", previous.Image)
 	}
+}
+
+func TestCancelingACanaryKeepsTheReplicaCount(t *testing.T) {
+	w := newCanaryWorld(t, count(1))
+	w.must(w.update(canaryOf(1), image("api:2"), count(4)))
+	w.want(map[string]int{"api:1": 3, "api:2": 1})
+	w.rollBack()
+	w.want(map[string]int{"api:1": 4})
 }

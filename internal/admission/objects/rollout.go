@@ -1,6 +1,7 @@
 package objects
 
 import (
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -32,6 +33,15 @@ func Rollout(snap *cluster.Snapshot, svc *cluster.Service, options outcome.Optio
 			r.ExitOverdue = r.ExitOverdue || outcome.ExitOverdue(snap, svc, t, now)
 		} else if t.Status.State == swarm.TaskStateRunning {
 			r.Outdated = append(r.Outdated, t)
+		} else if t.Status.State == swarm.TaskStateShutdown {
+			r.Stopped = append(r.Stopped, t)
+		}
+	}
+	if slices.ContainsFunc(r.Tasks, func(t *cluster.Task) bool { return t.Status.State == swarm.TaskStatePending }) {
+		for t := range snap.Tasks() {
+			if t.DesiredState == swarm.TaskStateRemove && snap.Service(t.ServiceID) == nil {
+				r.Stopped = append(r.Stopped, t)
+			}
 		}
 	}
 	r.Dependencies = outcome.CrashRuleOf(snap, svc, now).Dependencies

@@ -52,3 +52,48 @@ func TestRolloutWaitsForTheOldVersion(t *testing.T) {
 		}
 	}
 }
+
+// A worker may take minutes to stop, and the orchestrator needs a moment to start its successor.
+func TestRolloutOutlastsASlowStop(t *testing.T) {
+	began := time.Unix(1e9, 0)
+	for _, c := range []struct {
+		name, service string
+		next, old     swarm.TaskState
+		cause         cluster.Cause
+	}{
+		{"the old worker has just exited", "worker", swarm.TaskStateReady, swarm.TaskStateShutdown, ""},
+		{"a removed worker has the volume", "removed", swarm.TaskStatePending, swarm.TaskStateRunning, cluster.CauseStopping},
+	} {
+		svc := &cluster.Service{SpecVersion: swarm.Version{Index: 2}}
+		svc.ID, svc.Spec.Name = "worker", "worker"
+		svc.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
+		svc.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "worker:2"}
+
+		next := &cluster.Task{SpecVersion: svc.SpecVersion}
+		next.ID, next.ServiceID, next.Slot, next.Spec = "next", svc.ID, 1, svc.Spec.TaskTemplate
+		next.DesiredState, next.Status.State = swarm.TaskStateReady, c.next
+
+		old := &cluster.Task{Details: &cluster.StatusDetails{Cause: c.cause}}
+		old.ID, old.ServiceID, old.Slot, old.Spec.ContainerSpec = "old", c.service, 1, &swarm.ContainerSpec{}
+		old.DesiredState, old.Status.State = swarm.TaskStateRemove, c.old
+
+		state, now, changed := cluster.NewState(), began.Add(100*time.Second), began
+		if c.old == swarm.TaskStateShutdown {
+			changed = now
+		}
+		for i, txn := range []*cluster.Txn{
+			{Time: began, Changes: []cluster.Change{cluster.CreateOf(svc), cluster.CreateOf(next)}},
+			{Time: changed, Changes: []cluster.Change{cluster.CreateOf(old)}},
+		} {
+			if _, err := state.Apply(txn, uint64(i+1)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		snap := state.Snapshot()
+		for at, want := range map[time.Time]outcome.State{now: outcome.Progressing, now.Add(time.Minute): outcome.Failed} {
+			if got := outcome.Evaluate(Rollout(snap, snap.Service(svc.ID), outcome.Options{}, at)); got.State != want {
+				t.Errorf("%s, after %s: got %+v, want %s", c.name, at.Sub(began), got, want)
+			}
+		}
+	}
+}

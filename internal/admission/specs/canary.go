@@ -23,7 +23,7 @@ import (
 // CanaryRequest is what an update asks of a service's canary. The zero value leaves it as it is, so that neither
 // scaling nor a client that knows no canaries finishes one by accident.
 type CanaryRequest struct {
-	// IsSet is true if Replicas counts. Then 0 gives all replicas the service's spec.
+	// IsSet is true if Replicas counts. Then 0 finishes a canary.
 	IsSet    bool
 	Replicas int
 	// InRelease is set for a deployment, which also sends the services that it does not change.
@@ -32,14 +32,14 @@ type CanaryRequest struct {
 
 // SetCanary completes [Update] and [Redeploy] for an update from old to svc, or refuses it.
 func SetCanary(snap *cluster.Snapshot, svc, old *cluster.Service, req CanaryRequest, now time.Time) error {
-	stable := old.ForSlot(0) // no canary has slot 0
+	stable := old.Stable()
 	isNewVersion := !sameTasks(stable.Spec, svc.Spec)
 	switch {
-	case !req.IsSet:
-		return checkKeepsCanary(svc, old)
-	case req.Replicas == 0:
+	case req.Replicas == 0 && req.IsSet && (req.InRelease || sameTasks(old.Spec, svc.Spec)):
 		svc.CanarySlots = nil
 		return nil
+	case req.Replicas == 0: // an unrelated change, as of a limit, would spread the rest of the canary's spec
+		return checkKeepsCanary(svc, old)
 	case !old.HasCanary() && isUnfinished(snap, old):
 		return noCanary(svc, "its last update is unfinished, so there is no stable version; "+
 			"finish that update or roll it back first")
@@ -80,14 +80,14 @@ func checkKeepsCanary(svc, old *cluster.Service) error {
 	what := ""
 	switch n := len(old.CanarySlots); {
 	case !sameTasks(old.Spec, svc.Spec), settings.RoutingDiffers(old.Spec.Labels, svc.Spec.Labels):
-		what = "this update would change it"
+		what = "this update would change its version, which takes --canary"
 	case settings.Replicas(&svc.Spec) <= n:
 		what = "needs more than " + plural.Count(n, "replica") + " for that"
 	default:
 		return nil
 	}
-	return apierror.Conflict("service %s has a canary, and %s; first finish it with 'miniswarm service update %[1]s', "+
-		"or cancel it with 'miniswarm service rollback %[1]s'", svc.Spec.Name, what)
+	return apierror.Conflict("service %s has a canary, and %s; to end the canary, finish it with "+
+		"'miniswarm service update %[1]s', or cancel it with 'miniswarm service rollback %[1]s'", svc.Spec.Name, what)
 }
 
 // whyIndivisible returns why n replicas cannot run svc while the others run stable, or "".

@@ -120,12 +120,11 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 	relabeled := state == swarm.UpdateStateUpdating && svc.RegistryAuth == old.RegistryAuth &&
 		!maps.Equal(svc.Spec.Labels, old.Spec.Labels) && sameButLabels(svc.Spec, old.Spec)
 	was, is := replicas(old.Spec), replicas(svc.Spec)
-	scales := was != is && sameButReplicas(old.Spec, svc.Spec)
-	scalesUnproven := scales && isUnproven(snap, old)
+	keepsUnproven := sameTasks(old.Spec, svc.Spec) && isUnproven(snap, old) // as in scaling
 	if old.PreviousSpec != nil && !SameMeaning(autoscale.Declared(*old.PreviousSpec), autoscale.Declared(svc.Spec)) &&
-		(relabeled || unready || scalesUnproven || old.HasCanary() || orchestrator.NeverWorked(snap, old, now)) {
+		(keepsUnproven || unready || old.HasCanary() || orchestrator.NeverWorked(snap, old, now)) {
 		previous := *old.PreviousSpec
-		if scalesUnproven && is > 0 && replicas(previous) > 0 {
+		if keepsUnproven && was != is && is > 0 && replicas(previous) > 0 {
 			previous.Mode = svc.Spec.Mode // a rollback is to undo the version, and the load still needs these replicas
 		}
 		svc.PreviousSpec, svc.PreviousSpecVersion = &previous, old.PreviousSpecVersion
@@ -144,9 +143,9 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 	switch {
 	case repeatsErrorRateFailure(svc, old), relabeled, unready && checksAsBefore(svc.Spec, old.Spec):
 		svc.UpdateStatus = old.UpdateStatus
-	case scales && !resumes:
-		// An update that began anew would forget its failures, and a rollback would become an update.
-		if isOpen := paused || outcome.IsUpdating(old.Service); isOpen && 0 < is {
+	case was != is && sameButReplicas(old.Spec, svc.Spec) && !resumes:
+		// An update that began anew would forget its failures, and go on with the healthy replicas.
+		if isOpen := paused || state == swarm.UpdateStateUpdating; isOpen && 0 < is {
 			svc.UpdateStatus = old.UpdateStatus
 		}
 	case orchestrator.NeedsRetry(snap, svc, paused), resumes:
@@ -178,7 +177,7 @@ func isUnproven(snap *cluster.Snapshot, svc *cluster.Service) bool {
 		return false
 	}
 	awaitsCheck := svc.DomainCheck != nil && !svc.DomainCheck.Failed
-	return awaitsCheck || svc.HasCanary() || isUnfinished(snap, svc)
+	return awaitsCheck || isUnfinished(snap, svc)
 }
 
 // ResumesWithNewVersion reports whether an update has new tasks to evaluate, although it has none to replace. The

@@ -37,7 +37,11 @@ func (m *serviceMonitor) explainLongWait(ctx context.Context, w *Waiter, s state
 		return ""
 	}
 	// In a long update that goes well, some replica has always just started.
-	if isSlow := w.ClusterTime(ctx).Sub(t.CreatedAt) >= slowAfter; !isSlow && !outcome.EndedEarly(t) {
+	since := t.CreatedAt
+	if t.Status.Err == "" { // it may have waited for its predecessor until now
+		since = t.UpdatedAt
+	}
+	if isSlow := w.ClusterTime(ctx).Sub(since) >= slowAfter; !isSlow && !outcome.EndedEarly(t) {
 		return ""
 	}
 	m.explained = !cluster.Before(t.Status.State, swarm.TaskStateStarting) // after a slow pull, the start may be slow too

@@ -174,7 +174,11 @@ func (w *Waiter) AwaitStops(ctx context.Context, quiet bool) {
 		return time.Since(began) < wait && w.isRecent(ctx, s.task)
 	}
 	_ = Poll(ctx, func() (bool, error) { // the change has succeeded, also if the time is up
-		w.readStops(ctx, w.warn)
+		if time.Since(began) < stopWait { // later, a second more hardly counts
+			w.readStops(ctx, w.warn)
+		} else {
+			w.pollStops(ctx, w.warn)
+		}
 		if !quiet {
 			w.progress(w.stopLines())
 		}

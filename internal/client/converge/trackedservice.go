@@ -58,7 +58,7 @@ func (f *trackedService) observe(svc swarm.Service, tasks []swarm.Task, result o
 	current := outcome.Current(svc, tasks)
 	c := result.Counts
 	counted := "running"
-	if update.State == swarm.UpdateStateUpdating && c.Running < c.Needed { // old replicas run too
+	if update.State == swarm.UpdateStateUpdating && c.Running < c.Needed && result.Canary == 0 { // old replicas run too
 		counted = "updated"
 	}
 	text, phase := statusText(c, svc, current, counted)
@@ -80,6 +80,9 @@ func (f *trackedService) observe(svc swarm.Service, tasks []swarm.Task, result o
 	case result.State == outcome.Succeeded:
 		if c.Running+c.Complete == c.Needed { // the tasks may be older than the result
 			f.status = countText(c, svc, counted)
+		}
+		if result.Canary > 0 {
+			f.status += fmt.Sprintf(", %d with the new version", result.Canary)
 		}
 		if f.Unchanged {
 			f.status = ""

@@ -78,8 +78,9 @@ func (d *delivery) run(options upstream.Options) {
 			return
 		}
 		to, late := route.choose(d.client, d.tried, now), false
-		// In a handover, a request that could not be repeated waits for the replacement.
-		if to == nil && (req.Repeatable() || !route.listed.Handover) {
+		// In a handover, a request that could not be repeated waits for the replacement, unless too many do.
+		isOverflow := !d.held && len(d.proxy.held) == cap(d.proxy.held)
+		if to == nil && (req.Repeatable() || !route.listed.Handover || isOverflow) {
 			to, late = route.chooseDraining(d.tried, now.Add(-d.proxy.limits.lastResort)), true
 		}
 		awaited := route.awaitsSuccessor(now, d.proxy.limits.handover)

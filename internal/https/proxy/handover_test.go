@@ -154,6 +154,18 @@ func TestAPostWaitsWhileTheOnlyReplicaFinishesItsRequests(t *testing.T) {
 	})
 }
 
+func TestAPostThatCannotBeHeldGoesToTheDrainingReplica(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, r *rig) {
+		a := r.saying("a")
+		a.Draining = true
+		r.handover(a)
+		for range maxHeld {
+			r.held <- struct{}{}
+		}
+		expect(t, r.client(2).post("/", "order"), "200 aorder")
+	})
+}
+
 func TestWhichLateRequestsHoldADrainingReplica(t *testing.T) {
 	for _, c := range []struct{ method, path, want string }{
 		{"GET", "/?wait=1h", "[]"}, // it is repeated at the replacement

@@ -9,7 +9,7 @@ const (
 	// trialAfter is how many requests in a row the new version of a service must fail to get only trial requests.
 	trialAfter = 3
 	// The pause between trial requests grows by trialStep with each failure.
-	trialStep, longestTrialPause = 250 * time.Millisecond, 2 * time.Second
+	trialStep, longestTrialPause = 500 * time.Millisecond, 2500 * time.Millisecond
 )
 
 // trial limits the requests to a service's replicas that are [Replica.OnTrial], while all of them fail. So the leader

@@ -25,7 +25,7 @@ func TestAFailingNewVersionGetsOnlyTrialRequests(t *testing.T) {
 		m.service = service
 		m.onTrial.Store(true)
 	}
-	if n := send(12, true); n < 10 || n > 12 {
+	if n := send(12, true); n < 7 || n > 9 {
 		t.Errorf("it gets %d requests in 12 s", n)
 	}
 	send(3, false)

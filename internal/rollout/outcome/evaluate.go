@@ -55,6 +55,9 @@ type Rollout struct {
 	Tasks []*cluster.Task
 	// Outdated are the tasks with another spec whose containers still run.
 	Outdated []*cluster.Task
+	// Stopped are the other tasks that the rollout may have waited for: outdated ones that have ended, and those of
+	// removed services, which may hold a volume or memory.
+	Stopped []*cluster.Task
 	// Lost are the tasks of any version that were stopped, but have not ended because their nodes are Down.
 	Lost []swarm.Task
 	// Dependencies is as in [CrashRule].
@@ -106,6 +109,8 @@ type Result struct {
 	Crashed string `json:"-"`
 	// Warning describes a problem for which a release is not to blame.
 	Warning string `json:",omitempty"`
+	// Canary is how many replicas are to have the new version, if not all are.
+	Canary int `json:",omitempty"`
 	// Migrating is set while the service runs a migration, which no rollback may interrupt.
 	Migrating bool `json:",omitempty"`
 	// AwaitsExit and ExitOverdue are as in [Rollout].

@@ -69,7 +69,10 @@ func (r evaluation) failure() Failure {
 	for _, t := range r.tasks {
 		changed = r.latest(changed, t.CreatedAt, t.Status.Timestamp)
 	}
-	quiet := r.Now.Sub(changed)
+	quiet, lastStop := r.Now.Sub(changed), changed
+	for _, t := range r.Stopped { // its successor is about to start
+		lastStop = r.latest(lastStop, t.UpdatedAt)
+	}
 	policy := svc.Spec.TaskTemplate.RestartPolicy
 	limited := policy != nil &&
 		(policy.Condition == swarm.RestartPolicyConditionNone || policy.MaxAttempts != nil && *policy.MaxAttempts > 0)
@@ -96,7 +99,7 @@ func (r evaluation) failure() Failure {
 		return ErrKeepsFailing
 	case slices.ContainsFunc(current, r.keepsExiting):
 		return ErrKeepsFailing
-	case quiet >= blockedTimeout+r.stopGracePeriod()+finishTime(svc, current) && r.isBlocked(current):
+	case r.Now.Sub(lastStop) >= blockedTimeout+r.stopGracePeriod()+finishTime(svc, current) && r.isBlocked(current):
 		return ErrBlocked
 	}
 	return ""
@@ -229,7 +232,7 @@ func (r evaluation) isBlocked(current []swarm.Task) bool {
 // stopGracePeriod returns how long a new task may have to wait for the task that it replaces. Swarm's default is
 // well within blockedTimeout, and the longer one counts only once a process takes its time.
 func (r evaluation) stopGracePeriod() (longest time.Duration) {
-	for _, t := range slices.Concat(r.Tasks, r.Outdated) {
+	for _, t := range slices.Concat(r.Tasks, r.Outdated, r.Stopped) {
 		if statuscode.CauseOf(t) == cluster.CauseStopping {
 			longest = max(longest, tasktime.LongestGrace(t.Spec.ContainerSpec))
 		}

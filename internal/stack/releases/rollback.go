@@ -352,7 +352,7 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 		return err
 	}
 	if old.HasCanary() {
-		spec.Mode = old.PreviousSpec.Mode // scaling during the canary was no part of its release
+		spec.Mode = old.Spec.Mode // as in the rollback of one service
 	}
 	isRight := sameSpec(old.Spec, spec) && !old.HasCanary()
 	if isRight {

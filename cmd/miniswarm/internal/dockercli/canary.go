@@ -45,8 +45,9 @@ func changesOnlySettings(flags *pflag.FlagSet) bool {
 		hasName := func(s *settings.Setting) bool { return s.Name == f.Name }
 		isOwn := slices.ContainsFunc(settings.Of(settings.Service), hasName)
 		switch {
-		case slices.Contains([]string{"detach", "quiet", flagDryRun, timeout.Flag}, f.Name):
-		case isOwn, f.Name == "replicas", slices.Contains([]string{"label", "domain", "update", "rollback"}, group):
+		case slices.Contains([]string{"detach", "quiet", "no-resolve-image", flagDryRun, timeout.Flag}, f.Name):
+		case isOwn, f.Name == "replicas", f.Name == "with-registry-auth",
+			slices.Contains([]string{"label", "domain", "update", "rollback"}, group):
 			hasSetting = true
 		default:
 			hasVersion = true

@@ -9,16 +9,17 @@ import (
 
 func TestWhichUpdatesLeaveACanary(t *testing.T) {
 	for names, leaves := range map[string]bool{
-		"":                      false,
-		"detach":                false,
-		"image":                 false,
-		"force":                 false,
-		"image replicas":        false,
-		"env-add update-delay":  false,
-		"replicas":              true,
-		"autoscale quiet":       true,
-		"label-add dry-run":     true,
-		"update-max-error-rate": true,
+		"":                            false,
+		"detach":                      false,
+		"image":                       false,
+		"force":                       false,
+		"image replicas":              false,
+		"env-add update-delay":        false,
+		"replicas with-registry-auth": true,
+		"replicas":                    true,
+		"autoscale quiet":             true,
+		"label-add dry-run":           true,
+		"update-max-error-rate":       true,
 	} {
 		flags := pflag.NewFlagSet("update", pflag.ContinueOnError)
 		for name := range strings.FieldsSeq(names) {

@@ -14,8 +14,12 @@ def stop(*_):
 
 
 def post(path):
-    with urllib.request.urlopen("http://queue:8000" + path, data=b"") as response:
-        return response.read().decode()
+    while True:
+        try:
+            with urllib.request.urlopen("http://queue:8000" + path, data=b"") as response:
+                return response.read().decode()
+        except OSError:  # the queue is still starting
+            time.sleep(1)
 
 
 signal.signal(signal.SIGTERM, stop)
