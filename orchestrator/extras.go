@@ -76,11 +76,13 @@ func extrasHolds(s *service) bool { return errorrate.IsHeld(s.obj) }
 // extrasKeepsOld reports whether a slot's outdated task keeps running although its successor could take over, because
 // the new version may fail its requests.
 func extrasKeepsOld(tx *draft, sl *slot) bool {
-	if !errorrate.ByDefault(&sl.obj.Service) {
+	if extrasHolds(sl.service) { // it sets no timer: in a dry run, nothing would ever end the hold
+		return true
+	}
+	if tx.tallies == nil || !errorrate.ByDefault(&sl.obj.Service) {
 		return false
 	}
-	keeps := errorrate.IsHeld(sl.obj) ||
-		tx.tallies != nil && errorrate.KeepsLast(tx.snap, sl.obj, tx.tallies(sl.id), tx.now)
+	keeps := errorrate.KeepsLast(tx.snap, sl.obj, tx.tallies(sl.id), tx.now)
 	if keeps {
 		const poll = 100 * time.Millisecond // a report of requests causes no pass
 		sl.wakeAt(tx.now.Add(poll))

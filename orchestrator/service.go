@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -267,7 +268,8 @@ func (s *service) setObject(obj *cluster.Service) (recheck bool) {
 	completed := !updating(was) && !paused(was) && obj.UpdateStatus == nil
 	updateChanged := updateState(was) != updateState(obj) && !completed
 	dataChanged := volume != s.volume || !slices.Equal(hostData, s.hostData)
-	recheck = updateChanged || iteration(was) != iteration(obj) || dataChanged
+	holdEnded := errorrate.IsHeld(was) && !errorrate.IsHeld(obj)
+	recheck = updateChanged || iteration(was) != iteration(obj) || dataChanged || holdEnded
 	if was.SpecVersion == obj.SpecVersion && slices.Equal(was.CanarySlots, obj.CanarySlots) {
 		return recheck
 	}

@@ -142,7 +142,7 @@ func (c *objectCheck) add(kind, name string, err error) {
 // returns the services that are accepted.
 func (c *objectCheck) apply(r *http.Request, req *api.CheckRequest) (valid []swarm.ServiceSpec, err error) {
 	sim := dryrun.New(c.snap, time.Now())
-	sim.IsEmpty = c.isEmpty
+	sim.IsEmpty, sim.Canary = c.isEmpty, specs.CanaryRequest{IsSet: true, InRelease: true}
 	admitIn(sim, r, true) // the request has no registry credentials, so the registries are queried later
 	if err := sim.Apply(&dryrun.Request{Remove: req.Remove}); err != nil {
 		return nil, err

@@ -72,8 +72,10 @@ func TestModelReleases(t *testing.T) {
 		expectVersion(t, s.clients, "2")
 	})
 	s.step(t, "a canary that is finished", func() {
-		s.train(t, "5", features)
-		s.release(t, 0, "--canary=1", "reached its canary")
+		for _, version := range []string{"5-draft", "5"} {
+			s.train(t, version, features)
+			s.release(t, 0, "--canary=1", "reached its canary", "1 with the new version")
+		}
 		s.expectCanary(t, 1, 4)
 		s.release(t, 0, "", "succeeded")
 		s.expectCanary(t, 0, 4)

@@ -39,6 +39,7 @@ type canaryRun struct {
 func (c canaryRun) play(ctx context.Context) {
 	c.w.invariants.allStartFirst.Store(c.project.order == startFirst)
 	c.must(ctx, "the first deployment", c.deploy("1", 0))
+	c.must(ctx, "an earlier canary", c.deploy("draft", 1))
 	c.must(ctx, "the canary", c.deploy("2", c.size))
 	c.want("before the faults", map[string]int{"web:1": 3 - c.size, "web:2": c.size})
 

@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -180,6 +181,37 @@ func TestACanaryChanges(t *testing.T) {
 	w.want(map[string]int{"api:5": 6})
 	w.rollBack()
 	w.want(map[string]int{"api:1": 6})
+}
+
+func TestACanaryOutlastsAStop(t *testing.T) {
+	for _, edits := range [][]edit{nil, {site(4)}} {
+		w := newCanaryWorld(t, edits...)
+		w.must(w.update(canaryOf(2), image("api:2")))
+		w.want(map[string]int{"api:1": 2, "api:2": 2})
+		w.must(w.update(unmentioned, count(0)))
+		w.want(map[string]int{})
+		w.must(w.update(unmentioned, count(3)))
+		w.want(map[string]int{"api:1": 1, "api:2": 2})
+		w.rollBack()
+		w.want(map[string]int{"api:1": 3})
+	}
+}
+
+// Only the leader can end the hold, so the simulation must not wait for that.
+func TestADryRunEndsBesideAHeldUpdate(t *testing.T) {
+	w := newCanaryWorld(t, site(4), func(s *swarm.ServiceSpec) {
+		s.UpdateConfig = &swarm.UpdateConfig{Parallelism: 1, Order: swarm.UpdateOrderStartFirst}
+	})
+	w.must(w.update(unmentioned, image("api:2")))
+	w.wait(100 * time.Millisecond)
+	held := *w.api()
+	statuscode.SetUpdate(w.Snapshot(), &held, *held.UpdateStatus, cluster.UpdateDetails{ErrorRate: cluster.ErrorRateAlone})
+	held.UpdateStatus.Message = statuscode.NoteOn(cluster.ErrorRateAlone)
+	w.must(w.Commit(cluster.UpdateOf(&held)))
+	w.want(map[string]int{"api:1": 4, "api:2": 1})
+	if _, hasFrame := w.StepBefore(w.Now().Add(time.Minute)); hasFrame || !w.Settled() {
+		t.Error("the simulation still has work")
+	}
 }
 
 func TestAFailedCanaryTakesItsFailureAction(t *testing.T) {

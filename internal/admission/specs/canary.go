@@ -68,6 +68,11 @@ func SetCanary(snap *cluster.Snapshot, svc, old *cluster.Service, req CanaryRequ
 	return nil
 }
 
+// ForgetCanary completes the rollback of a canary. A second rollback must not give its version to all replicas.
+func ForgetCanary(svc *cluster.Service) {
+	svc.CanarySlots, svc.PreviousSpec, svc.PreviousSpecVersion, svc.PreviousRegistryAuth = nil, nil, swarm.Version{}, ""
+}
+
 func noCanary(svc *cluster.Service, why string) error {
 	return apierror.Conflict("service %s cannot have a canary: %s", svc.Spec.Name, why)
 }
@@ -81,7 +86,7 @@ func checkKeepsCanary(svc, old *cluster.Service) error {
 	switch n := len(old.CanarySlots); {
 	case !sameTasks(old.Spec, svc.Spec), settings.RoutingDiffers(old.Spec.Labels, svc.Spec.Labels):
 		what = "this update would change its version, which takes --canary"
-	case settings.Replicas(&svc.Spec) <= n:
+	case settings.Replicas(&svc.Spec) <= n && !outcome.IsStopped(&svc.Spec):
 		what = "needs more than " + plural.Count(n, "replica") + " for that"
 	default:
 		return nil

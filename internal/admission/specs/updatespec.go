@@ -294,7 +294,11 @@ func RollBack(svc *cluster.Service) error {
 		return apierror.NoPreviousSpec.Mark(
 			httpapi.FailedPreconditionf("service %s does not have a previous spec", svc.ID))
 	}
+	hadCanary := svc.HasCanary()
 	orchestrator.RestorePreviousSpec(svc)
+	if hadCanary {
+		ForgetCanary(svc)
+	}
 	if jobs.Is(svc.Spec.Mode) {
 		svc.UpdateStatus = nil // a job runs again; there is no rollback that could complete
 		return nil

@@ -26,8 +26,10 @@ const (
 	maxHold = time.Minute
 	// fewRequests are the first sign of how a version responds.
 	fewRequests = 3
-	// recently is longer than the pause between two trial requests, and the time until they are reported.
-	recently = 5 * time.Second
+	// recently is well above the pause between two trial requests, and the time until a busy node reports them.
+	recently = 10 * time.Second
+	// trafficWindow is how long before a new replica's start the requests show whether it will soon have some.
+	trafficWindow = 5 * time.Second
 )
 
 // ByDefault reports whether a service has an update under way that is evaluated by the default limit.
@@ -61,11 +63,15 @@ func KeepsLast(snap *cluster.Snapshot, svc *cluster.Service, tallies map[uint64]
 	}
 	var traffic Counts
 	for _, t := range oldOnes {
-		if replicas.first.Sub(t.Time) < recently {
+		if replicas.first.Sub(t.Time) < trafficWindow {
 			traffic = traffic.plus(t)
 		}
 	}
-	return traffic.Requests >= enough(defaultLimit) && now.Sub(replicas.first) < MinWatch
+	patience := MinWatch
+	if new.Errors > 0 { // a bad sign is worth the wait for more
+		patience = warmUp
+	}
+	return traffic.Requests >= enough(defaultLimit) && now.Sub(replicas.first) < patience
 }
 
 // defaultResult returns ErrorRateWorse to fail the update, ErrorRateAlone to hold it, or "".

@@ -35,6 +35,39 @@ func TestWhichServicesHaveTheDefaultLimit(t *testing.T) {
 	}
 }
 
+// A model server needs seconds to listen, and meanwhile the remaining old replica has had all requests.
+func TestTheLastOldReplicaOutlastsASlowStart(t *testing.T) {
+	svc := &cluster.Service{}
+	svc.ID, svc.SpecVersion.Index, svc.PreviousSpecVersion.Index = "s", 2, 1
+	svc.Spec.Labels = map[string]string{cluster.LabelDomain: "a.test"}
+	svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: &began}
+	at := func(second int) time.Time { return began.Add(time.Duration(second) * time.Second) }
+	state := cluster.NewState()
+	add := func(id string, version uint64, s swarm.TaskState, since int, replaces string) {
+		task := &cluster.Task{ServiceAnnotations: svc.Spec.Annotations, AppliedAt: at(since), Replaces: replaces}
+		task.ID, task.ServiceID, task.SpecVersion.Index, task.DesiredState, task.Status.State = id, "s", version, s, s
+		task.Spec.ForceUpdate = 2 - version
+		state.Restore(task)
+	}
+	add("stopped", 1, swarm.TaskStateShutdown, 0, "")
+	add("last", 1, swarm.TaskStateRunning, -60, "")
+	add("new", 2, swarm.TaskStateRunning, 5, "stopped")
+	for name, c := range map[string]struct {
+		new  []usage.Tally
+		want bool
+	}{
+		"three errors, and then only trials": {seconds(5, 6, 3, 3), true},
+		"one error so far":                   {seconds(8, 9, 1, 1), true},
+		"three successes":                    {seconds(5, 6, 3, 0), false},
+		"no request":                         {nil, false},
+	} {
+		tallies := map[uint64][]usage.Tally{1: seconds(-60, 10, 7, 0), 2: c.new}
+		if got := KeepsLast(state.Snapshot(), svc, tallies, at(10)); got != c.want {
+			t.Errorf("%s: kept: %t", name, got)
+		}
+	}
+}
+
 // The only replica has run since the update began.
 func TestTheDefaultLimitHoldsBeforeItRejects(t *testing.T) {
 	const held, worse = cluster.ErrorRateAlone, cluster.ErrorRateWorse
@@ -50,7 +83,8 @@ func TestTheDefaultLimitHoldsBeforeItRejects(t *testing.T) {
 		"no traffic":               {second: 20},
 		"two errors":               {old: good, new: seconds(0, 2, 1, 1), second: 2},
 		"three errors":             {old: good, new: seconds(0, 3, 1, 1), second: 3, want: held},
-		"and no further request":   {old: good, new: seconds(0, 3, 1, 1), second: 9, was: held},
+		"and no further request":   {old: good, new: seconds(0, 3, 1, 1), second: 14, was: held},
+		"a trial is reported late": {old: good, new: seconds(0, 3, 1, 1), second: 9, was: held, want: held},
 		"half of them fail":        {old: good, new: seconds(0, 20, 20, 10), second: 20},
 		"most of them fail":        {old: good, new: seconds(0, 20, 20, 16), second: 20, want: worse},
 		"during the warm-up":       {old: good, new: seconds(0, 12, 20, 20), second: 12, want: held},

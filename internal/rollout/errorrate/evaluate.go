@@ -99,8 +99,11 @@ func Evaluate(
 	case was:
 		return Evaluation{}
 	case cluster.ErrorRateWorse:
-		return Evaluation{Result: result, Failure: statuscode.ErrorRateExceeded.Text(fmt.Sprintf(
-			"%s requests failed, and %s with the old ones; the limit is %s more", new, old, Percent(limit)))}
+		why := fmt.Sprintf("%s requests failed, and %s with the old ones; the limit is %s more", new, old, Percent(limit))
+		if runningReplicas(snap, svc, now).old == 0 {
+			why += "; no old replica is left"
+		}
+		return Evaluation{Result: result, Failure: statuscode.ErrorRateExceeded.Text(why)}
 	case "":
 		return Evaluation{Message: statuscode.InProgress.Text("update")}
 	}
@@ -175,6 +178,8 @@ func endOfStart(snap *cluster.Snapshot, svc *cluster.Service, isNew map[uint64]b
 	var first *cluster.Task
 	for t := range snap.TasksOfService(svc.ID) {
 		switch {
+		case !isNew[t.SpecVersion.Index] && t.Running():
+			return time.Time{}
 		case !isNew[t.SpecVersion.Index] || !t.Wanted():
 		case t.Status.State == swarm.TaskStateStarting:
 			end = now.Add(lastReports)

@@ -15,7 +15,7 @@ func (s *shop) split(spec swarm.ServiceSpec, canary int) {
 	s.t.Helper()
 	s.must(specs.Normalize(&spec, specs.MaxAPIVersion))
 	sim := dryrun.In(s.World)
-	sim.Canary = specs.CanaryRequest{IsSet: true, Replicas: canary}
+	sim.Canary = specs.CanaryRequest{IsSet: true, Replicas: canary, InRelease: true}
 	s.must(sim.Apply(&dryrun.Request{Services: []dryrun.Service{{ID: s.service("web").ID, Spec: spec, Resolved: true}}}))
 }
 
@@ -59,8 +59,19 @@ func TestARollbackCancelsACanaryAndKeepsItsScaling(t *testing.T) {
 	s.pass(60)
 	s.rollBack(0)
 	s.expectRunning("web web:1", "web web:1", "web web:1")
-	if s.service("web").HasCanary() {
-		t.Error("the service still has its canary")
+	if web := s.service("web"); len(web.CanarySlots) > 0 || web.PreviousSpec != nil {
+		t.Error("the service can still return to its canary")
+	}
+}
+
+func TestACanaryThatAServiceRollbackCancelsHasNotFailed(t *testing.T) {
+	s := withCanary(t)
+	web := dryrun.Service{ID: s.service("web").ID, Spec: s.service("web").Spec, Rollback: true}
+	s.must(dryrun.In(s.World).Apply(&dryrun.Request{Services: []dryrun.Service{web}}))
+	s.pass(60)
+	s.expectHistory("1 succeeded", "2 canary")
+	if s.service("web").PreviousSpec != nil {
+		t.Error("a second rollback would spread the canary's version")
 	}
 }
 

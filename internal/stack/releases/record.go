@@ -132,7 +132,7 @@ func (s *Stack) Settle() {
 		}
 	case last.State == cluster.ReleaseRollingOut:
 		s.end(api.ReleaseOutcome{State: cluster.ReleaseSuperseded})
-	case last.State == cluster.ReleaseCanary && !s.isCanary(last): // a command for one service has ended it
+	case last.State == cluster.ReleaseCanary && !s.isCanary(last) && s.RunsNewest(): // "service update" has finished it
 		s.end(api.ReleaseOutcome{State: cluster.ReleaseRollingOut})
 	case last.State == cluster.ReleaseSucceeded:
 		s.correctNewest()

@@ -373,7 +373,9 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 		return b.goesToAnother(p, spec.Name)
 	})
 	specs.Redeploy(b.snap, &next, old, b.now)
-	next.CanarySlots = nil
+	if old.HasCanary() {
+		specs.ForgetCanary(&next)
+	}
 	jobs.AfterUpdate(&next, old)
 	if !isRight || !jobs.Is(spec.Mode) && (paused || orchestrator.NeedsRetry(b.snap, old, paused)) {
 		if b.record(&next, old, cluster.UpdateOf(&next)); isRight {
