@@ -22,6 +22,11 @@ func TestAKeyDeploysOnlyItsStack(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	c.waitRunning(t, "staging_web", 1)
+	next := writeFile(t, "compose.yml",
+		fmt.Sprintf("services: {web: {image: '%s:1', environment: [VERSION=2], deploy: {replicas: 2}}}", c.witness))
+	if out, err := withKey("stack deploy --canary 1 -c " + next + " staging"); !strings.Contains(out, "its canary") {
+		t.Fatalf("%v\n%s", err, out)
+	}
 
 	for line, named := range map[string]string{
 		"stack deploy -c " + file + " shop":                                   "shop",
