@@ -22,11 +22,6 @@ func TestAKeyDeploysOnlyItsStack(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	c.waitRunning(t, "staging_web", 1)
-	next := writeFile(t, "compose.yml",
-		fmt.Sprintf("services: {web: {image: '%s:1', environment: [VERSION=2], deploy: {replicas: 2}}}", c.witness))
-	if out, err := withKey("stack deploy --canary 1 -c " + next + " staging"); !strings.Contains(out, "its canary") {
-		t.Fatalf("%v\n%s", err, out)
-	}
 
 	for line, named := range map[string]string{
 		"stack deploy -c " + file + " shop":                                   "shop",
@@ -39,6 +34,11 @@ func TestAKeyDeploysOnlyItsStack(t *testing.T) {
 	}
 	if out, _ := c.Output(t.Context(), "vm1", "ssh", "dev", "id"); strings.Contains(out, "uid=") {
 		t.Errorf("the key has a shell: %s", out)
+	}
+	next := writeFile(t, "compose.yml",
+		fmt.Sprintf("services: {web: {image: '%s:1', environment: [VERSION=2], deploy: {replicas: 2}}}", c.witness))
+	if out, err := withKey("stack deploy --canary 1 -c " + next + " staging"); !strings.Contains(out, "its canary") {
+		t.Fatalf("%v\n%s", err, out)
 	}
 
 	// The key has leaked. Its line stays in the file, before that of its successor.
