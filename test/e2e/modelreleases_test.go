@@ -185,7 +185,9 @@ func (s *modelStack) jobs(ctx context.Context) (taken, finished []int, err error
 	return report.Taken, report.Finished, err
 }
 
+// loseLeader causes an election. The node itself does not fail, which would end its jobs.
 func (s *modelStack) loseLeader(t *testing.T) {
+	s.allowSilence(t)
 	leader := s.currentLeader(t)
 	must(t, s.KillDaemon(t.Context(), leader))
 	s.waitReachable(t, 2)

@@ -89,8 +89,8 @@ var (
 	SignalIgnored = code("but ignores the stop signal", `but ignores the stop signal`)
 )
 
-// Messages of tasks that were shut down by force. They are not errors, which would be taken for the reason of a failure.
-// HandlerCut follows Killed.
+// Messages of tasks that were shut down by force. They are not errors, which would be taken for the reason of a
+// failure. HandlerCut follows Killed.
 var (
 	Killed      = code("killed after its grace period of %s", `killed after its grace period of ([\w.]+)`)
 	HandlerCut  = code("while it handled the stop signal", `while it handled the stop signal`)
