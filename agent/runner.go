@@ -373,6 +373,11 @@ func (r *runner) showError(err error) {
 	}
 }
 
+func (r *runner) isStarting() bool {
+	_, st := r.current()
+	return cluster.Before(st.State, swarm.TaskStateRunning)
+}
+
 // showStopping shows in the status of a running task how long its process may take to exit.
 func (r *runner) showStopping(kill docker.Kill) {
 	if t, st := r.current(); st.State == swarm.TaskStateRunning && !t.Wanted() && !r.isRemoved() {

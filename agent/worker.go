@@ -205,7 +205,7 @@ func (w *worker) runLocked(saved taskdb.Task) {
 			ctl.IPv6Changed = func() { r.update(func(*swarm.TaskStatus) {}) } // also for readiness and exposed ports
 			ctl.MayStart = func(ctx context.Context) error { return w.checkNoneRevived(ctx, t) }
 			w.awaitDisks(ctl, t)
-			ctl.Stopping = r.showStopping
+			ctl.Stopping, ctl.IsStarting = r.showStopping, r.isStarting
 			ctl.Problem = r.showProblem
 			ctl.ListensUnhealthy = r.showListensUnhealthy
 			if saved.Readiness != nil {

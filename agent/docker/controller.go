@@ -29,6 +29,8 @@ type Controller struct {
 	ListensUnhealthy func()
 	// Stopping, if set, is called during Shutdown with the kill that awaits a process which has not exited at once.
 	Stopping func(Kill)
+	// IsStarting, if set, reports whether the task has yet to become ready.
+	IsStarting func() bool
 
 	// Readiness has the leader's criteria for when the container is ready. Problem is called with the reason why it is
 	// not. The reason is "" in the first seconds of the wait, and once a running container meets the criteria. Problem

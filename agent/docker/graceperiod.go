@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 )
 
 // This file chooses how long a container may run after its stop signal, and records whether that was too short.
@@ -100,7 +101,10 @@ func (c *Controller) servesNoClients() bool {
 	isReplica := c.task.OneOff == nil && c.task.JobIteration == nil
 	isShell := c.task.Spec.ContainerSpec.OpenStdin // an interactive shell catches the signal, and does nothing
 	isPublished := len(endpointPorts(c.task)) > 0 || cluster.HasDomain(c.task.ServiceAnnotations.Labels)
-	if !isReplica || isShell || isPublished || c.rt.Listeners == nil || c.sharesSockets() {
+	// A server that is still loading listens on no port either.
+	isStarting := c.IsStarting != nil && c.IsStarting()
+	willListen := isStarting || c.task.ServiceAnnotations.Labels[readiness.LabelExpose] != ""
+	if !isReplica || isShell || isPublished || willListen || c.rt.Listeners == nil || c.sharesSockets() {
 		return false
 	}
 	st, _ := c.Status()

@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 )
 
 // handlerUntil is a program that has a handler for SIGTERM until some time.
@@ -54,6 +55,9 @@ func TestGracePeriods(t *testing.T) {
 			edit: func(t *cluster.Task) { t.JobIteration = &swarm.Version{} }},
 		"interactive shell": {handler: always, announced: short, want: cut(short),
 			edit: func(t *cluster.Task) { t.Spec.ContainerSpec.OpenStdin = true }},
+		"server that is still loading": {handler: always, announced: short, want: cut(short), edit: func(t *cluster.Task) {
+			t.ServiceAnnotations.Labels = map[string]string{readiness.LabelExpose: "8000"}
+		}},
 		"UDP server": {handler: always, announced: short, want: cut(short), edit: func(t *cluster.Task) {
 			t.Endpoint = &swarm.Endpoint{Ports: []swarm.PortConfig{{TargetPort: 53, Protocol: "udp"}}}
 		}},
