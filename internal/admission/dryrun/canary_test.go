@@ -343,3 +343,14 @@ func TestCancelingACanaryKeepsTheReplicaCount(t *testing.T) {
 	w.rollBack()
 	w.want(map[string]int{"api:1": 4})
 }
+
+// No old task is left to show that the version has failed.
+func TestAFailedVersionIsNoStableOne(t *testing.T) {
+	w := newCanaryWorld(t, count(1))
+	w.must(w.SetBehavior(simulate.Behavior{Image: "api:2", Do: simulate.Crash}))
+	w.must(w.update(unmentioned, image("api:2")))
+	w.settle()
+	if err := w.update(canaryOf(1), image("api:3"), count(4)); !strings.Contains(fmt.Sprint(err), "is unfinished") {
+		t.Error(err)
+	}
+}
