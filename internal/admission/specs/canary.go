@@ -34,8 +34,10 @@ type CanaryRequest struct {
 func SetCanary(snap *cluster.Snapshot, svc, old *cluster.Service, req CanaryRequest, now time.Time) error {
 	stable := old.Stable()
 	isNewVersion := !sameTasks(stable.Spec, svc.Spec)
+	asksForAll := req.IsSet && req.Replicas == 0
+	mayFinish := req.InRelease || sameTasks(old.Spec, svc.Spec)
 	switch {
-	case req.Replicas == 0 && req.IsSet && (req.InRelease || sameTasks(old.Spec, svc.Spec)):
+	case asksForAll && mayFinish:
 		svc.CanarySlots = nil
 		return nil
 	case req.Replicas == 0: // an unrelated change, as of a limit, would spread the rest of the canary's spec
