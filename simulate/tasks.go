@@ -66,6 +66,9 @@ func (w *World) SetBehavior(b Behavior) error {
 	if actionTexts[b.Do] == "" {
 		return fmt.Errorf("unknown task behavior %q: use obey, crash, unhealthy, hang or reject", b.Do)
 	}
+	if b.Do == Obey && b.After == 0 && len(w.behaviors) == 0 {
+		return nil // all tasks do that already
+	}
 	b.nodeIDs = make(map[string]bool)
 	for _, n := range b.Nodes {
 		b.nodeIDs[n.ID] = true

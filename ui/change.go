@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -19,7 +20,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/rollout/members"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -49,6 +52,8 @@ type change struct {
 	// event is a change of the traffic or the time. A sandbox plays it for at least as long as it lasts.
 	event simulate.Event
 	lasts time.Duration
+	// warnings are those of a dry run. Apply adds most of them.
+	warnings []string
 }
 
 func readChange(r io.Reader, snap *cluster.Snapshot) (*change, error) {
@@ -65,7 +70,15 @@ func readChange(r io.Reader, snap *cluster.Snapshot) (*change, error) {
 
 func (f form) change(snap *cluster.Snapshot) (c *change, err error) {
 	c = &change{kind: f["kind"], behavior: simulate.Behavior{Image: f["image"], Do: simulate.Action(f["behavior"])}}
-	switch c.form = f; c.kind {
+	if image, has := f["image"]; has && image == "" {
+		return nil, errors.New(`enter an image such as nginx:alpine in the field "Image"`)
+	}
+	if key, value, doubled := strings.Cut(f["label"], "=="); doubled {
+		c.warnings = []string{fmt.Sprintf("the label's value is %q; only constraints use ==, so you may mean %s=%s",
+			"="+value, key, value)}
+	}
+	// A link keeps the form with names in place of ids, which differ from one strategy to another.
+	switch c.form = maps.Clone(f); c.kind {
 	case "fail", "recover", "drain", "activate", "label":
 		err = c.readNodeChange(f, snap)
 	case "scale", "update", "remove", "autoscale", "users", "rate":
@@ -98,6 +111,7 @@ func (c *change) readNodeChange(f form, snap *cluster.Snapshot) error {
 		return fmt.Errorf("%q matches %d nodes: name exactly one", f["node"], len(nodes))
 	}
 	c.nodeID, c.title = nodes[0].ID, simulate.NodeName(snap, nodes[0].ID)
+	c.form["node"] = c.title
 	switch c.kind {
 	case "fail":
 		c.title += " fails"
@@ -125,6 +139,7 @@ func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
 		return errors.New(`there is no such service at this step of the timeline: choose one in the field "Service"`)
 	}
 	c.serviceID, c.title, c.behavior.Service = s.ID, s.Spec.Name, s.Spec.Name
+	c.form["service"] = s.Spec.Name
 	switch c.kind {
 	case "remove":
 		c.title += " is removed"
@@ -264,14 +279,14 @@ func (c *change) Apply(w *simulate.World) error {
 	case c.event != nil:
 		return c.event.Apply(w)
 	case c.editNode != nil:
-		return w.UpdateNodes(c.editNode, node)
+		return c.updateNode(w, node)
 	case c.editService != nil:
-		return putService(w, service.ID, &service.Spec, c.editService)
+		return c.putService(w, service.ID, &service.Spec, c.editService)
 	case c.create != nil:
 		if c.memoryUse > 0 {
 			w.MeasureMemory(c.create.Name, c.memoryUse)
 		}
-		return putService(w, "", c.create, func(*swarm.ServiceSpec) {})
+		return c.putService(w, "", c.create, func(*swarm.ServiceSpec) {})
 	case c.strategy != "":
 		return w.SetStrategy(c.strategy)
 	case c.kind == "remove":
@@ -290,8 +305,19 @@ func (c *change) Apply(w *simulate.World) error {
 	return nil
 }
 
+func (c *change) updateNode(w *simulate.World, old *cluster.Node) error {
+	before := w.Snapshot()
+	if err := w.UpdateNodes(c.editNode, old); err != nil {
+		return err
+	}
+	spec := &w.Snapshot().Node(old.ID).Spec
+	c.warnings = slices.Concat(c.warnings, members.ActivationNotes(before, old, spec),
+		volumeplace.NodeWarnings(w.Snapshot(), old, spec))
+	return nil
+}
+
 // putService creates or updates a service with an edited deep copy of spec.
-func putService(w *simulate.World, id string, spec *swarm.ServiceSpec, edit func(*swarm.ServiceSpec)) error {
+func (c *change) putService(w *simulate.World, id string, spec *swarm.ServiceSpec, edit func(*swarm.ServiceSpec)) error {
 	planned := dryrun.Service{ID: id}
 	text, err := json.Marshal(spec)
 	if err == nil {
@@ -301,5 +327,7 @@ func putService(w *simulate.World, id string, spec *swarm.ServiceSpec, edit func
 		return fmt.Errorf("cannot copy service %s: %w; this is a bug in miniswarm, please report it", spec.Name, err)
 	}
 	edit(&planned.Spec)
-	return dryrun.ApplyTo(w, &dryrun.Request{Services: []dryrun.Service{planned}})
+	notes, err := dryrun.ApplyWithNotes(w, &dryrun.Request{Services: []dryrun.Service{planned}})
+	c.warnings = append(c.warnings, notes...)
+	return err
 }

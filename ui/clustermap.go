@@ -100,8 +100,7 @@ type managerView struct {
 // clusterMap returns the map. The query selects the nodes, see selectNodes.
 func (m *moment) clusterMap(query url.Values) clusterMap {
 	out := clusterMap{Notifies: m.snap.Notifier() != nil, Backup: problems.DescribeBackup(m.snap.LastBackup(), m.now)}
-	byName := func(a, b *cluster.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) }
-	for _, service := range slices.SortedFunc(m.snap.Services(), byName) {
+	for _, service := range slices.SortedFunc(m.snap.Services(), byServiceName) {
 		out.Services = append(out.Services, m.serviceView(service))
 		for t := range m.snap.TasksOfService(service.ID) {
 			switch m.taskState(t) {
@@ -115,7 +114,7 @@ func (m *moment) clusterMap(query url.Values) clusterMap {
 		}
 	}
 	// m.before is set only in the preview of a change.
-	if m.before == nil && (m.source.Kind == kindLive || m.source.Kind == kindRecording) {
+	if m.before == nil && m.source.isReal() {
 		out.Problems, out.MoreProblems = limited(problemsOf(m.snap, problems.Stored(m.snap, m.managers, m.now)), maxRows)
 	}
 	nodes := scheduler.Usage(m.snap)
@@ -177,7 +176,7 @@ func (m *moment) nodeView(usage *scheduler.NodeUsage, maxTasks int) nodeView {
 		CPU:    resource{usage.Total.NanoCPUs, usage.Reserved.NanoCPUs},
 		Memory: resource{usage.Total.MemoryBytes, usage.Reserved.MemoryBytes},
 	}
-	if m.before == nil && m.frame().Silent[n.ID] && v.State != "down" {
+	if m.frame().Silent[n.ID] && v.State != "down" {
 		v.State = "silent" // only a simulation knows of a failure before the leader does
 	}
 	for _, manager := range m.managers {
@@ -251,7 +250,7 @@ func (m *moment) taskState(t *cluster.Task) string {
 func (m *moment) taskView(t *cluster.Task) taskView {
 	v := taskView{
 		ID: t.ID, Name: simulate.TaskName(m.snap, t), Slot: t.Slot, Service: t.Owner(),
-		Color: m.source.color(t.ServiceAnnotations.Name), State: m.taskState(t),
+		Color: m.source.color(t.Owner()), State: m.taskState(t),
 		Outdated: outdated(m.snap.Service(t.ServiceID), t),
 	}
 	if r := t.Spec.Resources; r != nil && r.Reservations != nil && t.Live() {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -95,6 +96,10 @@ func (m *moment) taskDetails(id, nodeFilter string) any {
 	why, err := simulate.Why(m.frames, id)
 	if err != nil {
 		d.Answer = err.Error()
+		return d
+	}
+	if simulate.Waiting(t) && volumeplace.Waits(t.Status.Err) {
+		d.Answer, d.Note = waitText(why.Task, t.Status.Err), "No nodes are ranked while a task waits for its volume."
 		return d
 	}
 	d.Answer, d.Second, d.Nodes, d.Rejected = why.Summary, why.SecondID, why.Decision.Nodes, why.Decision.Rejected

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
@@ -118,6 +119,8 @@ type fakeManager struct {
 	streams sync.WaitGroup
 	// overloaded makes the stats show problems.
 	overloaded bool
+	// hung is held while the streams are to send nothing.
+	hung sync.RWMutex
 }
 
 func newFakeManager(t *testing.T) *fakeManager {
@@ -159,7 +162,14 @@ func (m *fakeManager) open(ctx context.Context, path string, _ http.Header) (io.
 		var news timeline
 		var err error
 		for after := -1; err == nil && ctx.Err() == nil; after += len(news.Steps) {
-			news = m.cluster.timeline(ctx, after, news.Revision)
+			m.hung.RLock()
+			_, err = pipe.Write([]byte("\n"))
+			if m.hung.RUnlock(); err != nil {
+				break
+			}
+			poll, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+			news = m.cluster.timeline(poll, after, news.Revision)
+			cancel()
 			for _, step := range news.Steps {
 				err = errors.Join(err, w.Write(m.cluster.at(step.Number).frame()))
 			}

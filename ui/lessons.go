@@ -73,8 +73,9 @@ func listLessons() ([]lessonFile, error) {
 	return append(all, scenarios...), err
 }
 
-func newLesson(info lessonInfo) *lesson {
-	return &lesson{lessonInfo: info, source: newSource(sourceInfo{ID: info.ID, Kind: kindLesson, Title: info.Title})}
+func newLesson(info lessonInfo, exercise string) *lesson {
+	src := newSource(sourceInfo{ID: info.ID, Kind: kindLesson, Title: info.Title, Exercise: exercise})
+	return &lesson{lessonInfo: info, Exercise: exercise, source: src}
 }
 
 func loadWalkthrough(info lessonInfo, w walkthrough.Lesson) (*lesson, error) {
@@ -82,8 +83,8 @@ func loadWalkthrough(info lessonInfo, w walkthrough.Lesson) (*lesson, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot run the lesson %q: %w; this is a bug in miniswarm, please report it", w.ID, err)
 	}
-	l := newLesson(info)
-	l.Exercise, l.Steps = w.Exercise, steps
+	l := newLesson(info, w.Exercise)
+	l.Steps = steps
 	for _, step := range steps {
 		l.source.add(step.Frame)
 	}
@@ -132,8 +133,8 @@ func loadScenario(info lessonInfo, name string, text []byte) (*lesson, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := newLesson(info)
-	_, l.Exercise, _ = strings.Cut(s.Description, "\n")
+	_, exercise, _ := strings.Cut(s.Description, "\n")
+	l := newLesson(info, exercise)
 	last := l.source.add(world.Frame())
 	runUntil := func(elapsed time.Duration) int {
 		for frame := range world.Until(simulate.Start.Add(elapsed)) {

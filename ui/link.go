@@ -43,7 +43,8 @@ type link struct {
 	at        int
 	challenge string
 	seed      uint64
-	// script is the strategy, empty for Swarm's. The page takes it out of a link, and sends it only after a click.
+	// script is the strategy under which the events were made, empty for Swarm's. It runs only if the page sends it
+	// apart from the link, after a click.
 	script string
 	events []event
 }
@@ -121,7 +122,7 @@ func decodeLink(text string) (l link, err error) {
 	} else if l.nodes, err = strconv.Atoi(values.Get("nodes")); err != nil || l.nodes < 1 || l.nodes > maxLinkNodes {
 		return l, fmt.Errorf("it needs a number of nodes from 1 to %d, as in #nodes=5", maxLinkNodes)
 	}
-	if values.Has("changes") {
+	if l.script = values.Get("script"); values.Has("changes") {
 		l.events, err = unpackEvents(values.Get("changes"))
 	}
 	return l, err

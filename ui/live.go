@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
@@ -15,6 +16,9 @@ import (
 
 // maxRecordingBytes is unlimited, because maxSteps bounds the memory. The browser build has a limit (live_js.go).
 const maxRecordingBytes = math.MaxInt64
+
+// changeTimeout is shorter than the page's limit for a request, so that the page gets the reason.
+const changeTimeout = 30 * time.Second
 
 // Live is the connection to a manager of a real cluster.
 type Live struct {
@@ -28,6 +32,8 @@ type Live struct {
 // apply makes a change in the cluster. It edits specs as the leader has them, because the web UI's own copies have
 // their private values masked.
 func (l *Live) apply(ctx context.Context, c *change) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
 	switch {
 	case c.editNode != nil:
 		var n swarm.Node
@@ -50,7 +56,10 @@ func (l *Live) apply(ctx context.Context, c *change) (err error) {
 		return fmt.Errorf(`the cluster was not changed: this change (%s) can only be simulated; `+
 			`choose "Apply in a sandbox"`, c.title)
 	}
-	if err != nil {
+	if err != nil && ctx.Err() != nil {
+		return fmt.Errorf("the cluster did not confirm the change (%s) within %v; it may still take effect, "+
+			"so check the timeline before you try again", c.title, changeTimeout)
+	} else if err != nil {
 		return fmt.Errorf("the cluster did not confirm the change (%s): %w", c.title, err)
 	}
 	return nil

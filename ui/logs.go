@@ -61,7 +61,8 @@ func (l *Live) logs(ctx context.Context, snap *cluster.Snapshot, about selection
 	defer stream.Close()
 	limited := &io.LimitedReader{R: stream, N: maxLogBytes}
 	if _, err := stdcopy.StdCopy(&log, &log, limited); err != nil {
-		log.Problem = "Some lines are missing: " + plainText(err)
+		log.Problem = "Some lines are missing: " + nodeID.ReplaceAllStringFunc(plainText(err),
+			func(id string) string { return simulate.NodeName(snap, id) })
 	} else if limited.N == 0 {
 		log.Problem = "The latest lines are missing, because the lines are too long; use 'miniswarm service logs'."
 	}
@@ -71,6 +72,7 @@ func (l *Live) logs(ctx context.Context, snap *cluster.Snapshot, about selection
 var (
 	taskDetail  = regexp.MustCompile(`com\.docker\.swarm\.task\.id=([^,]+)`)
 	nameDetails = regexp.MustCompile(`miniswarm\.service\.name=([^,]+),miniswarm\.task\.slot=(\w+)`)
+	nodeID      = regexp.MustCompile(`\b[0-9a-z]{25}\b`)
 	colorCode   = regexp.MustCompile(`\x1b\[[0-9;]*m`)
 )
 

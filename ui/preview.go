@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/url"
-	"strings"
-
-	"github.com/docker/docker/api/types/swarm"
+	"slices"
+	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
@@ -19,8 +19,14 @@ import (
 // placement strategy may run.
 
 type preview struct {
-	Title     string     `json:"title"`
-	Answer    string     `json:"answer"`
+	Title string `json:"title"`
+	// Step is the step from which the preview starts.
+	Step int `json:"step"`
+	// Summary counts the moves. Answer begins with it.
+	Summary string `json:"summary"`
+	Answer  string `json:"answer"`
+	// Warnings are those of a dry run.
+	Warnings  []string   `json:"warnings,omitempty"`
 	Moves     []move     `json:"moves,omitempty"`
 	MoreMoves int        `json:"moreMoves"`
 	Map       clusterMap `json:"map"`
@@ -42,33 +48,38 @@ func (m *moment) preview(ctx context.Context, c *change, query url.Values) (prev
 	if err != nil {
 		return preview{}, err
 	}
-	budget := budgetOf(ctx)
-	outcome, err := setWorldBudget(world, budget).Preview(c)
-	if err == nil && (c.event != nil || world.Traffic() != nil) {
-		err = addTraffic(&outcome, world, c)
-	}
-	if budget.Spent() {
-		err = budget.Err
-	}
+	last, err := world.Do(c)
 	if err != nil {
 		return preview{}, err
 	}
-	after := moment{source: m.source, snap: outcome.After, before: m.snap}
-	// A leader that stays a working manager goes on leading. Nobody can tell who would follow it.
-	for _, manager := range m.managers {
-		n := after.snap.Node(manager.NodeID)
-		if manager.Leader && n != nil && n.Status.State == swarm.NodeStateReady && n.Spec.Role == swarm.NodeRoleManager &&
-			!strings.Contains(outcome.Summary, simulate.NoLeaderWarning) {
-			after.managers = m.managers
+	p := preview{Title: c.title, Step: m.number, Warnings: c.warnings}
+	world = continuation(ctx, world)
+	for last = range consequences(ctx, world, c.lasts) {
+		for _, d := range last.Decisions {
+			if d.StopsFirst && d.ServiceID == c.serviceID && !slices.Contains(p.Warnings, d.Reason) {
+				p.Warnings = append(p.Warnings, d.Reason)
+			}
 		}
 	}
-	p := preview{Title: c.title, Answer: outcome.Summary, Map: after.clusterMap(query)}
-	switch failing := c.behavior.Do != "" && !outcome.Settled; {
-	case failing:
+	budget := budgetOf(ctx)
+	if budget.Spent() || ctx.Err() != nil {
+		return preview{}, cmp.Or(ctx.Err(), budget.Err)
+	}
+	after, moves := m.followedBy(last), simulate.Moves(m.snap, last.Snapshot)
+	p.Map, p.Summary = after.clusterMap(query), simulate.Summarize(moves)
+	if len(last.Managers) > 0 && last.Leader() == "" {
+		p.Summary += " " + simulate.NoLeaderWarning
+	}
+	p.Answer = p.Summary + trafficText(last)
+	taken := last.Time.Sub(m.frame().Time)
+	switch failing := c.behavior.Do != "" && c.behavior.Do != simulate.Obey; {
+	case failing && !world.Settled():
 		p.Answer += " The new tasks would keep failing, and the service would not recover by itself." +
 			` That follows from your choice under "Its tasks"; choose "run" to see tasks that work.`
-	case outcome.Settled && len(outcome.Moves) > 0 && outcome.Seconds >= 1:
-		p.Answer += fmt.Sprintf(" Simulated time: %.0f\u00a0s.", outcome.Seconds)
+	case taken < c.lasts:
+		p.Answer += fmt.Sprintf(" So much happens that the simulation stops after %.0f\u00a0min.", taken.Minutes())
+	case world.Settled() && world.Traffic() == nil && len(moves) > 0 && taken >= time.Second:
+		p.Answer += fmt.Sprintf(" Simulated time: %.0f\u00a0s.", taken.Seconds())
 	}
 	if budget.Err != nil {
 		p.Answer += fmt.Sprintf(" There is an error in %v.", budget.Err)
@@ -76,18 +87,29 @@ func (m *moment) preview(ctx context.Context, c *change, query url.Values) (prev
 	if names := updatingServices(m.snap); len(names) > 0 {
 		p.Answer += " This includes the update of " + simulate.List(names) + ", which is in progress."
 	}
-	outcome.Moves, p.MoreMoves = limited(outcome.Moves, maxRows)
-	for _, mv := range outcome.Moves {
-		row := move{Task: mv.Name, From: mv.From, To: mv.To}
-		if s := cmp.Or(after.snap.Service(mv.ServiceID), m.snap.Service(mv.ServiceID)); s != nil {
-			row.Color = m.source.color(s.Spec.Name)
-		}
+	moves, p.MoreMoves = limited(moves, maxRows)
+	for _, mv := range moves {
+		row := move{Task: mv.Name, Color: after.source.color(mv.ServiceID), From: mv.From, To: mv.To}
 		if mv.Kind == simulate.KindWait {
 			row.Problem = cmp.Or(mv.Why, "no node")
 		}
 		p.Moves = append(p.Moves, row)
 	}
 	return p, nil
+}
+
+// followedBy returns the moment at which a preview ends. It leaves no trace in the source.
+func (m *moment) followedBy(last simulate.Frame) *moment {
+	m.source.mu.Lock()
+	scratch := &source{sourceInfo: m.source.sourceInfo, colors: maps.Clone(m.source.colors)}
+	m.source.mu.Unlock()
+	scratch.assignColors(m.snap, last.Snapshot)
+	after := &moment{source: scratch, frames: []simulate.Frame{last}, snap: last.Snapshot, before: m.snap}
+	// Nobody can tell who would win a real election.
+	if first := m.frame(); !m.source.isReal() || last.Leader() == first.Leader() {
+		after.managers = last.Managers
+	}
+	return after
 }
 
 func updatingServices(snap *cluster.Snapshot) (names []string) {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -31,8 +33,9 @@ var (
 // openLink restores the sandbox of a link, and returns its id. It replaces a sandbox with that id. script is the
 // strategy, empty for Swarm's; one in the link's text never runs.
 func (s *Server) openLink(ctx context.Context, text, script string) (string, error) {
+	hasScript := script != "" || strings.Contains(text, "&script=")
 	for _, id := range []string{kindSandbox, copyID, challengeID} {
-		if src := s.source(id); src != nil && text != "" && script == "" && src.linkText() == text {
+		if src := s.source(id); src != nil && text != "" && !hasScript && src.linkText() == text {
 			return id, nil
 		}
 	}
@@ -53,12 +56,14 @@ func (s *Server) openLink(ctx context.Context, text, script string) (string, err
 	return src.ID, nil
 }
 
-// restore makes the changes of a link again.
+// restore makes the changes of a link again. Another script than the link's leads to other steps, so each change then
+// follows the last step.
 func (s *Server) restore(ctx context.Context, text, script string) (*source, error) {
 	l, err := decodeLink(text)
 	if err != nil {
 		return nil, err
 	}
+	sameSteps := l.script == script
 	l.script = script
 	src, err := s.initialSandbox(ctx, l)
 	if err != nil {
@@ -69,6 +74,9 @@ func (s *Server) restore(ctx context.Context, text, script string) (*source, err
 	for i, e := range l.events {
 		if err := ctx.Err(); err != nil {
 			return nil, err
+		}
+		if !sameSteps {
+			e.After, e.Fresh = src.at(math.MaxInt).number, false
 		}
 		m := src.at(e.After)
 		if m.number != e.After {

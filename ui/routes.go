@@ -186,9 +186,14 @@ func intParameter(r *http.Request, name string) (int, error) {
 }
 
 type catalog struct {
-	Sources    []sourceInfo           `json:"sources"`
+	Sources    []listedSource         `json:"sources"`
 	Lessons    []lessonInfo           `json:"lessons"`
 	Challenges []*challenge.Challenge `json:"challenges"`
+}
+
+type listedSource struct {
+	sourceInfo
+	Link string `json:"link"`
 }
 
 func (s *Server) catalog(*http.Request) (any, error) {
@@ -196,7 +201,7 @@ func (s *Server) catalog(*http.Request) (any, error) {
 	defer s.mu.Unlock()
 	c := catalog{Challenges: s.challenges}
 	for _, src := range s.sources {
-		c.Sources = append(c.Sources, src.sourceInfo)
+		c.Sources = append(c.Sources, listedSource{src.sourceInfo, src.linkText()})
 	}
 	for _, l := range s.lessons {
 		c.Lessons = append(c.Lessons, l.lessonInfo)
@@ -212,8 +217,11 @@ func (s *Server) apply(r *http.Request, m *moment) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if m.source.Kind == kindLive {
-		return c.title, s.live.apply(r.Context(), c)
+	switch {
+	case m.source.Kind != kindLive:
+		return c.title, m.source.apply(r.Context(), m.number, c)
+	case m.source.problem() != "":
+		return nil, errors.New("nothing was changed, because no leader can be reached; try again when it is back")
 	}
-	return c.title, m.source.apply(r.Context(), m.number, c)
+	return c.title, s.live.apply(r.Context(), c)
 }

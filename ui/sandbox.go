@@ -2,12 +2,14 @@ package ui
 
 import (
 	"context"
+	"iter"
 	"maps"
 	"runtime"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/study/leaderwork"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -17,11 +19,11 @@ import (
 // one frame for each step, and a source stores them. A moment is the cluster at one step. To change the past, the world
 // is restored from a checkpoint, and the later steps are discarded.
 
-// After a change, a sandbox is simulated until it settles or reaches one of these limits. Tasks that crash never
-// settle.
+// After a change, a cluster is simulated until it settles or reaches one of these limits. Traffic and tasks that crash
+// may never settle, so they get maxRunTime.
 const (
 	maxRunTime    = time.Minute
-	maxRunSteps   = 1000
+	maxRunSteps   = 5000
 	maxRunChanges = 500_000
 )
 
@@ -62,7 +64,6 @@ func newSandbox(ctx context.Context, nodes int, t strategyRun) (*source, error) 
 		{"name": "queue", "replicas": perFiveNodes(3), "cpus": "0.5", "memory": "2G"},
 	} {
 		f["kind"], f["image"] = "deploy", f["name"]+":1"
-		s.color(f["name"])
 		c, err := f.change(world.Snapshot())
 		if err != nil {
 			return nil, err
@@ -72,7 +73,7 @@ func newSandbox(ctx context.Context, nodes int, t strategyRun) (*source, error) 
 			return nil, err
 		}
 		s.add(frame)
-		s.run(ctx, world, maxRunTime)
+		s.run(ctx, world, 0)
 	}
 	if err := budgetOf(ctx).Err; err != nil {
 		return nil, err
@@ -100,6 +101,9 @@ func (m *moment) copyToSandbox() *source {
 	m.source.mu.Lock()
 	defer m.source.mu.Unlock()
 	s.colors = maps.Clone(m.source.colors)
+	if len(m.frames) == len(m.source.frames) {
+		s.Exercise = m.source.Exercise
+	}
 	return s
 }
 
@@ -151,25 +155,50 @@ func (s *source) apply(ctx context.Context, number int, c *change) error {
 	s.checkpoints = slices.DeleteFunc(s.checkpoints, func(c checkpoint) bool { return c.step > m.number })
 	s.checkpoints = append(s.checkpoints, checkpoint{s.add(frame), world})
 	s.checkpoints = slices.Delete(s.checkpoints, 0, max(0, len(s.checkpoints)-maxCheckpoints))
-	// A clone has a new orchestrator, so only a clone's steps can be repeated by another one.
-	s.run(ctx, setWorldBudget(world.Clone(), budgetOf(ctx)), max(maxRunTime, c.lasts))
+	s.run(ctx, continuation(ctx, world), c.lasts)
 	return nil
 }
 
+// continuation returns the world in which the steps after a change are simulated. A clone has a new orchestrator, so
+// only a clone's steps can be repeated by another one.
+func continuation(ctx context.Context, changed *simulate.World) *simulate.World {
+	return setWorldBudget(changed.Clone(), budgetOf(ctx))
+}
+
 // run adds the next steps of a world.
-func (s *source) run(ctx context.Context, world *simulate.World, span time.Duration) {
-	end, budget := world.Now().Add(span), budgetOf(ctx)
-	for steps, changes := 0, 0; steps < maxRunSteps && changes < maxRunChanges; steps++ {
-		frame, ok := stepOn(ctx, world, end)
-		if !ok || ctx.Err() != nil || budget.Spent() { // a step that was cut short could not be repeated
-			break
-		}
+func (s *source) run(ctx context.Context, world *simulate.World, lasts time.Duration) {
+	for frame := range consequences(ctx, world, lasts) {
 		s.add(frame)
-		changes += len(frame.Changes)
 	}
+	budget := budgetOf(ctx)
 	s.update(func() {
 		s.status.Unsettled, s.status.Mistake = budget.Spent() || !world.Settled(), scriptErrorIn(budget.Err)
 	})
+}
+
+// consequences yields the steps after a change that lasts for some time. A preview and a sandbox both end with them.
+func consequences(ctx context.Context, world *simulate.World, lasts time.Duration) iter.Seq[simulate.Frame] {
+	return func(yield func(simulate.Frame) bool) {
+		end, budget := world.Now().Add(max(maxRunTime, lasts)), budgetOf(ctx)
+		maySettle := world.Traffic() == nil
+		for steps, changes := 0, 0; steps < maxRunSteps && changes < maxRunChanges; steps++ {
+			frame, ok := stepOn(ctx, world, end)
+			cutShort := ctx.Err() != nil || budget.Spent() // such a step could not be repeated
+			if !ok || cutShort || !yield(frame) {
+				return
+			}
+			changes += len(frame.Changes)
+			maySettle = maySettle && !slices.ContainsFunc(frame.Changes, isFailure)
+			if later := frame.Time.Add(maxRunTime); maySettle && later.After(end) {
+				end = later
+			}
+		}
+	}
+}
+
+func isFailure(ev cluster.Event) bool {
+	t, isTask := ev.New.(*cluster.Task)
+	return isTask && failed(t)
 }
 
 // stepOn returns the next step of a run that ends at a time. Without traffic, the last step may lie far beyond that

@@ -137,12 +137,17 @@ func (s *Server) authorize(next http.Handler) http.Handler {
 	})
 }
 
-// put makes src the first source. It replaces a source with the same id.
+// put adds a source, in place of one with the same id. It becomes the first, unless that is a real cluster: the printed
+// URL keeps opening that one.
 func (s *Server) put(src *source) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	others := slices.DeleteFunc(s.sources, func(old *source) bool { return old.ID == src.ID })
-	s.sources = slices.Insert(others, 0, src)
+	at := 0
+	if len(others) > 0 && others[0].isReal() {
+		at = 1
+	}
+	s.sources = slices.Insert(others, at, src)
 }
 
 // source returns the source with an id, nil if there is none.

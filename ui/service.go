@@ -55,7 +55,7 @@ type serviceDetails struct {
 }
 
 func (m *moment) serviceView(s *cluster.Service) serviceView {
-	v := serviceView{ID: s.ID, Name: s.Spec.Name, Color: m.source.color(s.Spec.Name), Image: imageOf(s)}
+	v := serviceView{ID: s.ID, Name: s.Spec.Name, Color: m.source.color(s.ID), Image: imageOf(s)}
 	switch {
 	case s.HasCanary() && !outcome.IsUpdating(s.Service) && !outcome.IsPaused(s.UpdateStatus):
 		v.Update = "canary"

@@ -76,7 +76,7 @@ func TestPageAsASite(t *testing.T) {
 	}
 	for name, test := range map[string]func(*testing.T, string){
 		"lessons": siteAgreesWithTheBinary, "link": siteKeepsASandboxInItsAddress, "recording": siteOpensDroppedFiles,
-		"failures": siteSaysWhyItCannotRun, "strategy": siteRunsAStrategy,
+		"failures": siteSaysWhyItCannotRun, "strategy": siteRunsAStrategy, "truth": siteTellsTheTruth,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, dir) })
 	}

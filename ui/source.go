@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -27,8 +28,9 @@ const (
 const (
 	// maxSteps is how many steps a source keeps. Beyond that, it forgets the oldest tenth.
 	maxSteps = 10_000
-	// timelineWait is how long a request for the timeline waits for news.
-	timelineWait = 10 * time.Second
+	// timelineWait is how long a request for the timeline waits for news. The page takes 4 s without a response for a
+	// lost connection.
+	timelineWait = 2 * time.Second
 )
 
 type sourceInfo struct {
@@ -36,7 +38,11 @@ type sourceInfo struct {
 	Kind      string `json:"kind"`
 	Title     string `json:"title"`
 	CanChange bool   `json:"canChange"`
+	// Exercise is set in a lesson, and in a sandbox that continues its last step.
+	Exercise string `json:"exercise,omitempty"`
 }
+
+func (s sourceInfo) isReal() bool { return s.Kind == kindLive || s.Kind == kindRecording }
 
 // source is the history of one cluster.
 type source struct {
@@ -56,7 +62,7 @@ type source struct {
 	status sourceStatus
 	// added is when the last step was added, by this machine's clock.
 	added time.Time
-	// colors numbers the services as they appear, so that each keeps its colour at all steps.
+	// colors has a number for the id of each service, which keeps it at all steps.
 	colors map[string]int
 	// changed is closed and replaced when there is news.
 	changed chan struct{}
@@ -106,10 +112,14 @@ func (s *source) add(f simulate.Frame) (number int) {
 	s.update(func() {
 		number = s.status.First + len(s.steps)
 		next := stepOf(&f, number)
-		if len(s.steps) == 0 {
+		if last := len(s.steps) - 1; last < 0 {
 			s.status.Start = next.Time
-		} else if len(f.Notes) == 0 {
-			next.Lines = append(managerLines(s.steps[len(s.steps)-1], next), next.Lines...)
+			s.assignColors(cluster.NewState().Snapshot(), f.Snapshot)
+		} else {
+			s.assignColors(s.frames[last].Snapshot, f.Snapshot)
+			if len(f.Notes) == 0 {
+				next.Lines = append(managerLines(s.steps[last], next), next.Lines...)
+			}
 		}
 		if len(s.steps) == maxSteps {
 			const forget = maxSteps / 10
@@ -117,7 +127,7 @@ func (s *source) add(f simulate.Frame) (number int) {
 			s.status.First += forget
 		}
 		s.frames, s.steps = append(s.frames, f), append(s.steps, next)
-		s.status.Problem, s.added = "", time.Now()
+		s.added = time.Now()
 	})
 	return number
 }
@@ -169,15 +179,31 @@ func (s *source) timeline(ctx context.Context, after, revision int) timeline {
 	return timeline{s.status, slices.Clone(s.steps[from:])}
 }
 
-func (s *source) color(service string) int {
+// assignColors gives each new service the first color that no other has. The caller holds mu.
+func (s *source) assignColors(before, after *cluster.Snapshot) {
+	taken := map[int]bool{}
+	var added []*cluster.Service
+	for service := range after.Services() {
+		if before.Service(service.ID) == nil {
+			added = append(added, service)
+		} else {
+			taken[s.colors[service.ID]] = true
+		}
+	}
+	slices.SortFunc(added, byServiceName)
+	for color := 0; len(added) > 0; color++ {
+		if !taken[color] {
+			s.colors[added[0].ID], added = color, added[1:]
+		}
+	}
+}
+
+func byServiceName(a, b *cluster.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) }
+
+func (s *source) color(serviceID string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	color, ok := s.colors[service]
-	if !ok {
-		color = len(s.colors)
-		s.colors[service] = color
-	}
-	return color
+	return s.colors[serviceID]
 }
 
 // moment is a source at one step. The views of the page are its methods.

@@ -99,7 +99,7 @@ func managerLines(before, after step) (lines []line) {
 	switch after.Leader {
 	case before.Leader:
 	case "":
-		lines = append(lines, line{Kind: "problem", Text: "the cluster has no leader"})
+		lines = append(lines, line{Kind: "problem", Text: "no leader can be reached"})
 	default:
 		lines = append(lines, line{Kind: "change", Text: after.Leader + " is the leader"})
 	}

@@ -83,8 +83,10 @@ func TestPageRunsTheScriptOfALinkAfterAClick(t *testing.T) {
 	link, _ = strings.CutPrefix(evaluate[string](b, "return document.querySelector('#shared input').value"), s.url)
 
 	b = openTab(serve(t, Options{SandboxNodes: 1}), link)
-	b.see("#health", "All replicas running")
+	b.see("#health", "1 node down")
+	b.see("#strategy", `until you choose "Run"`)
 	b.click("#run", "Run")
+	b.see("#strategy", "The map shows your strategy")
 	b.see("#health", "1 node down")
 	b.click("[data-state=ready] .task", "web.1")
 	b.see("#panel .answer", "the highest score")

@@ -5,10 +5,10 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/load/queueing"
 	"github.com/miniswarm/miniswarm/internal/load/simload"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
@@ -146,7 +146,7 @@ func (c *change) readLoad(f form, s *cluster.Service) error {
 	c.title = fmt.Sprintf("%s gets %d requests/s", s.Spec.Name, level)
 	if c.kind == "users" {
 		edit.Users, edit.Rate = edit.Rate, nil
-		c.title = fmt.Sprintf("%s gets %d users", s.Spec.Name, level)
+		c.title = s.Spec.Name + " gets " + plural.Count(int(level), "user")
 	}
 	if text := f["cost"]; text != "" {
 		if _, err := strconv.ParseFloat(text, 64); err == nil {
@@ -181,29 +181,16 @@ func (p pass) Apply(w *simulate.World) error {
 	return nil
 }
 
-// addTraffic adds to a preview what becomes of the requests, and what the autoscaler does. It changes the world.
-func addTraffic(out *simulate.Outcome, w *simulate.World, c *change) error {
-	before := w.Snapshot()
-	if _, err := w.Do(c); err != nil || len(w.Traffic().Services()) == 0 {
-		return err
+// trafficText says what becomes of the requests at the end of a preview.
+func trafficText(f simulate.Frame) (text string) {
+	if len(f.Traffic.Services()) == 0 {
+		return ""
 	}
-	span, steps := max(c.lasts, maxRunTime), 0
-	for range w.Until(w.Now().Add(span)) {
-		if steps++; steps == maxRunSteps {
-			return nil
-		}
-	}
-	services := w.Traffic().Stats(w.Snapshot(), w.Now()).Services
-	if slices.ContainsFunc(services, func(s usage.ServiceStats) bool { return s.Autoscale != "" }) &&
-		!strings.Contains(out.Summary, simulate.NoLeaderWarning) {
-		out.After, out.Moves = w.Snapshot(), simulate.Moves(before, w.Snapshot())
-		out.Summary, out.Seconds = simulate.Summarize(out.Moves), 0
-	}
-	services, _ = limited(services, 3)
+	services, _ := limited(f.Traffic.Stats(f.Snapshot, f.Time).Services, 3)
 	for _, s := range services {
-		last, _ := w.Traffic().Latest(s.ID)
-		out.Summary += fmt.Sprintf(" After %.0f\u00a0min, %s would serve %.0f requests/s, and %.0f would fail "+
-			"(diagnosis: %s).", span.Minutes(), s.Name, last.Answered, last.Failed, s.Verdict)
+		last, _ := f.Traffic.Latest(s.ID)
+		text += fmt.Sprintf(" %s would serve %.0f requests/s, and %.0f would fail (diagnosis: %s).",
+			s.Name, last.Answered, last.Failed, s.Verdict)
 	}
-	return nil
+	return text
 }

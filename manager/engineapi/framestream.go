@@ -40,6 +40,7 @@ func streamFrames(c Manager, w http.ResponseWriter, r *http.Request) error {
 	if restricted(r) {
 		out.MaskAlike()
 	}
+	keepAlive := r.Header.Get(recording.HeaderKeepAlive) != ""
 	poll := time.NewTicker(managersPoll)
 	defer poll.Stop()
 	var last simulate.Frame
@@ -64,14 +65,18 @@ func streamFrames(c Manager, w http.ResponseWriter, r *http.Request) error {
 			indexes, _ := c.LogIndexes(r.Context()) // after an error the indexes are unknown, and the stream ends soon
 			f.Managers = managerStates(c, f.Snapshot, indexes)
 		}
-		if !f.Full && f.Pass == nil && slices.Equal(f.Managers, last.Managers) {
-			continue
-		}
+		isNews := f.Full || f.Pass != nil || !slices.Equal(f.Managers, last.Managers)
 		if f.Time.Before(last.Time) {
 			f.Time = last.Time
 		}
 		_ = rc.SetWriteDeadline(time.Now().Add(frameWriteTimeout)) // not every connection has deadlines
-		if last = f; out.Write(f) != nil || rc.Flush() != nil {
+		if keepAlive {
+			_, err = w.Write([]byte("\n"))
+		}
+		if isNews && err == nil {
+			last, err = f, out.Write(f)
+		}
+		if err != nil || rc.Flush() != nil {
 			return nil // the client has left
 		}
 		_ = rc.SetWriteDeadline(time.Time{})

@@ -241,6 +241,17 @@ func TestTheMasksInAKeysFramesTellNothing(t *testing.T) {
 	}
 }
 
+func TestFramesAreKeptAliveOnlyOnRequest(t *testing.T) {
+	c, _ := newWorld(t).api.forwarder.manager()
+	for header, want := range map[string]byte{"": '{', "true": '\n'} {
+		request, response := httptest.NewRequest("GET", "/", nil), httptest.NewRecorder()
+		request.Header.Set(recording.HeaderKeepAlive, header)
+		if err := streamFrames(oneFrame{c}, response, request); err != nil || response.Body.Bytes()[0] != want {
+			t.Errorf("with the header %q: %.20q, %v", header, response.Body, err)
+		}
+	}
+}
+
 func TestANewGrantHasThePathsOfTheManagerThatWasAsked(t *testing.T) {
 	f := follower(t, withAllRoutes(t, http.NotFound))
 	f.api.cfg.Socket = "/srv/follower.sock"

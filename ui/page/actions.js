@@ -1,10 +1,12 @@
 // Opens sources, moves along the timeline, and loads what the current step shows.
 
+import { placeIn, writeAddress } from './address.js';
 import { get, messageOf, post } from './api.js';
 import { byID } from './dom.js';
 import {
   firstStep, isPresent, isSimulated, lastStep, lessonStep, reuseUnchanged, set, sourceState, state, stepAt,
 } from './state.js';
+import { inBrowser, noResponse } from './transport.js';
 
 /** Ends the requests of the open source. */
 let requests = new AbortController();
@@ -19,22 +21,11 @@ const sleep = milliseconds => new Promise(resolve => setTimeout(resolve, millise
 export const sourcePath = name => `sources/${state.source.id}/${name}`;
 
 /** Returns the query that says which step and which nodes the map shows. */
-export const mapQuery = () => ({
+const mapQuery = () => ({
   step: state.step,
   groupBy: state.groupBy,
   ...Object.fromEntries(new URLSearchParams(state.openGroups.map(group => group.filter).join('&'))),
 });
-
-/** Whether the address is to be corrected, because the open source came from it. */
-let replacesAddress = false;
-
-/** Each source, and each change of a sandbox, becomes an entry for the back button, unless it replaces the last. */
-export function writeAddress(replaces = false) {
-  const fragment = `#${state.draft || state.link || state.source.id}`;
-  const shown = replacesAddress ? location.hash.replace(/&step=\d+$/, '') : location.hash;
-  if (fragment !== shown) history[replaces || replacesAddress ? 'replaceState' : 'pushState'](null, '', fragment);
-  replacesAddress = false;
-}
 
 /** Returns the signal that ends when the open source is left. */
 export const sourceSignal = () => requests.signal;
@@ -45,10 +36,10 @@ export const leaveSource = () => requests.abort();
 /**
  * Opens a source or a lesson; for an unknown id, the first source.
  * @param {string} id
- * @param {{fromAddress?: boolean, step?: number, begin?: Partial<typeof state>}} [options]
+ * @param {{fromAddress?: boolean, step?: number, place?: string, begin?: Partial<typeof state>}} [options]
  */
 export async function openSource(id, options = {}) {
-  const { fromAddress = false, step = -1, begin } = options;
+  const { fromAddress = false, step = -1, place, begin } = options;
   requests.abort();
   const { signal } = requests = new AbortController();
   try {
@@ -58,37 +49,49 @@ export async function openSource(id, options = {}) {
     const lesson = catalog.lessons.some(l => l.id === id) ? await get(`lessons/${id}`, {}, { signal }) : null;
     /** @type {import('./types.js').Source} */
     const source = lesson
-      ? { id, kind: 'lesson', title: lesson.title, canChange: false }
+      ? { id, kind: 'lesson', title: lesson.title, canChange: false, link: '' }
       : catalog.sources.find(s => s.id === id) ?? catalog.sources[0];
     set({ ...sourceState(), catalog, source, lesson, step, tab: 'details', playing: source.kind === 'live' });
-    if (lesson?.steps) set({ step: Math.max(0, step - 1) }); // the page and its address count from 1
-    set({ ...begin });
-    replacesAddress = fromAddress;
-    if (source.kind !== 'sandbox') writeAddress();
+    set({ link: source.link, ...lesson && placeIn(lesson, new URLSearchParams(place)), ...begin });
+    writeAddress(fromAddress);
     document.title = `${source.title.replaceAll('`', '')} · miniswarm`;
     showMap();
     followTimeline(signal);
     if (source.kind === 'live') followPresent(signal);
   } catch (error) {
-    if (!signal.aborted) showError(error);
+    if (signal.aborted) return;
+    if (messageOf(error) !== noResponse) return showError(error);
+    set({ problem: noResponse });
+    await sleep(2000);
+    if (!signal.aborted) await openSource(id, options);
   }
 }
 
 /** @param {File} file */
 export const openRecording = file => post('recording', { name: file.name }, file).then(openSource, showError);
 
-export const copyToSandbox = () => post(sourcePath('copy'), { step: state.step }).then(openSource, showError);
+export const copyToSandbox = (step = state.step) => post(sourcePath('copy'), { step }).then(openSource, showError);
+
+/** After this many milliseconds without a response, the page is not live. On the site, only work can delay one. */
+const maxSilence = 4000;
 
 /**
- * Adds steps as they come. The server responds to each request when there is something new.
+ * Adds steps as they come. The server responds to each request when there is something new, or after two seconds.
  * @param {AbortSignal} signal
  */
 async function followTimeline(signal) {
   while (!signal.aborted) {
+    const silence = inBrowser ? 0 : setTimeout(() => set({ problem: noResponse }), maxSilence);
     try {
       const { steps, revision } = state;
-      const timeline = await get(sourcePath('timeline'), { after: steps.at(-1)?.number ?? -1, revision }, { signal });
+      const timeline = await get(sourcePath('timeline'), { after: steps.at(-1)?.number ?? -1, revision }, { signal })
+        .finally(() => clearTimeout(silence));
       if (steps === state.steps) addSteps(timeline); // otherwise playChange has been quicker
+      if (state.changeError === noResponse) set({ changeError: '' });
+      if (state.error === noResponse) {
+        set({ error: '' });
+        load();
+      }
       await sleep(100);
     } catch (error) {
       if (signal.aborted) return;
@@ -198,6 +201,7 @@ export async function load() {
       if (source !== state.source) continue;
       set({ map, ...simulated && { load: map.load ?? null } });
       if (selection === state.selection) set({ details, ...simulated && { charts: charts ?? '' } });
+      if (state.preview && state.preview.step < step) await loadPreview(); // the live cluster has changed
     } catch (error) {
       if (source === state.source) showError(error);
     }
@@ -205,16 +209,32 @@ export async function load() {
   loading = false;
 }
 
+/** Previews the change of the form at a step, and returns the preview if that is still wanted. */
+export async function loadPreview(step = state.step) {
+  const { change, preview: old, step: shown } = state;
+  const isWanted = () => {
+    const wasClosed = state.change !== change || state.tab !== 'whatif' || old && !state.preview;
+    return !wasClosed && (state.step === shown || isPresent());
+  };
+  try {
+    /** @type {import('./types.js').Preview} */
+    const preview = await post(sourcePath('preview'), { ...mapQuery(), step }, change);
+    preview.map.nodes = reuseUnchanged(state.map?.nodes, preview.map.nodes);
+    if (!isWanted()) return null;
+    set({ preview });
+    return preview;
+  } catch (error) {
+    if (isWanted()) set({ preview: null, changeError: messageOf(error) });
+    return null;
+  }
+}
+
 /** @param {number} step */
 function show(step) {
   set({ step: Math.max(firstStep(), Math.min(lastStep(), step)) });
-  const walkthrough = lessonStep();
-  if (walkthrough) {
-    set({ sentTo: walkthrough.entry ? [walkthrough.entry] : [] });
-    const fragment = `#${state.source.id}&step=${state.step + 1}`;
-    // Browsers limit how often the address may change, and a held key repeats at the last step.
-    if (fragment !== location.hash) history.replaceState(null, '', fragment);
-  }
+  const entry = lessonStep()?.entry;
+  set({ sentTo: entry ? [entry] : [] });
+  if (state.lesson) writeAddress(true);
   if (state.prediction && !state.revealed && state.step === lastStep()) {
     const selection = state.lesson?.parts?.[state.part].show;
     set({ revealed: true });
@@ -268,8 +288,7 @@ export function togglePlay() {
 export async function playChange() {
   const { signal } = requests;
   const timeline = await get(sourcePath('timeline'), { after: -1, revision: -1 }, { signal });
-  const linkHasScript = timeline.link && state.editor?.script === state.editor?.shown;
-  set({ steps: [], draft: linkHasScript ? '' : state.draft });
+  set({ steps: [], editor: state.editor && { ...state.editor, pending: '', step: -1 } });
   addSteps(timeline);
   show(state.step + 1);
   play();

@@ -16,7 +16,7 @@ const listedMarks = 4;
 
 /** @type {Record<Chart['unit'], (value: number) => string>} */
 const formats = {
-  cores: value => `${number(value)} ${value === 1 ? 'core' : 'cores'}`,
+  cores: value => `${number(value)} ${number(value) === '1' ? 'core' : 'cores'}`,
   bytes,
   share: value => `${Math.round(100 * value)}%`,
   count: number,
@@ -44,7 +44,7 @@ export function chartsView() {
 function historyView(all) {
   const began = all.since > all.from && ` Metrics start at ${timeText(all.since)}.`;
   if (all.charts.length === 0) {
-    return [h('p.dim', {}, 'No metrics. They are collected only for what runs on nodes with a recent miniswarm.',
+    return [h('p.dim', {}, 'No metrics. They are collected only for running replicas and connected nodes.',
       began)];
   }
   const age = Math.max(0, Math.round((all.to - all.latest) / 1000));

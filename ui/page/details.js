@@ -6,10 +6,11 @@ import { chartsView } from './charts.js';
 import { h } from './dom.js';
 import { bytes, capitalized, count, cpus, gibibytes, number, sentence } from './format.js';
 import { logsView } from './logs.js';
+import { problemOf } from './problems.js';
 import { clock, hasLoad, isPresent, isSimulated, lessonStep, state, usageOf } from './state.js';
 import { managersView } from './timeline.js';
 import { volumeSection } from './volumes.js';
-import { ask } from './whatif.js';
+import { ask, nodeField } from './whatif.js';
 import { whyView } from './why.js';
 import { bar, button, colorClass, facts, isLimit, link, meters, more, swatch, table } from './widgets.js';
 
@@ -100,11 +101,13 @@ function loadView(totals, services) {
 /**
  * Says what limits a service, and what its autoscaler does.
  * @param {string} id
+ * @param {string} problem It says more than an unknown diagnosis does.
  */
-function bottleneckView(id) {
+function bottleneckView(id, problem) {
   const load = hasLoad() ? state.load?.services[id] : undefined;
   return load && [
-    load.running > 0 && h('div.callout', { id: 'verdict', class: isLimit(load.verdict) && 'limited' },
+    load.running > 0 && !(problem && load.verdict === 'unknown') &&
+    h('div.callout', { id: 'verdict', class: isLimit(load.verdict) && 'limited' },
       h('b', {}, `Diagnosis: ${load.verdict}`), load.text && sentence(load.text),
       load.advice && ` ${capitalized(load.advice)}`,
       load.sampled < load.running &&
@@ -117,13 +120,13 @@ function bottleneckView(id) {
 function nodeView({ node, volumes }) {
   const { name, cpu, memory, tasks = [] } = node;
   /** @param {string} text @param {string} kind */
-  const question = (text, kind) => button(text, () => ask({ kind, node: node.id }, kind !== 'label'));
+  const question = (text, kind) => button(text, () => ask({ kind, node: nodeField(node) }, kind !== 'label'));
   /** @type {Record<string, string>} */
   const answers = {
     ready: `${name} has ${count(tasks.length + node.moreTasks, 'task')}. ${cpus(cpu.total - cpu.reserved)} CPU and ` +
       `${gibibytes(memory.total - memory.reserved)} GiB are ${hasLoad() ? 'not reserved' : 'available'}.`,
     down: `${name} is unreachable. It gets no tasks until it is back.`,
-    silent: `${name} has failed, but no leader has noticed yet. Its tasks still count as running.`,
+    silent: `${name} has failed or is cut off, but no leader has noticed yet. Its tasks still count as running.`,
     disconnected: `The Docker Engine on ${name} is not responding. The node keeps running tasks and gets no new tasks.`,
     drained: `${name} is drained: it keeps no tasks and gets none.`,
     paused: `${name} is paused: it keeps its tasks and gets no new ones.`,
@@ -143,7 +146,7 @@ function nodeView({ node, volumes }) {
       question('gets a label', 'label')),
     node.labels && [h('h3', {}, 'Labels'), facts(Object.entries(node.labels))],
     tasks.length > 0 && [h('h3', {}, 'Tasks'), table(['Task', 'State'], tasks.map(task => h('tr', { key: task.id },
-      h('td', {}, swatch(task.color), link('task', task.id, task.name)), h('td', {}, task.state))))],
+      h('td', {}, swatch(task.color), link('task', task.id, task.name)), h('td.words', {}, task.state))))],
     more(node.moreTasks),
   ];
 }
@@ -151,7 +154,7 @@ function nodeView({ node, volumes }) {
 /** @param {import('./types.js').ServiceDetails} details */
 function serviceView(details) {
   const { service, tasks, failures } = details;
-  const { id, wanted, running, updated } = service;
+  const { id, wanted, running, updated } = service, problem = problemOf(service);
   /** @param {import('./types.js').TaskRow} task */
   const version = task => task.version ?? (task.outdated && 'old version');
   const verb = service.mode.endsWith('job') || service.done ? 'running or complete' : 'running';
@@ -159,12 +162,12 @@ function serviceView(details) {
     h('p.context', {}, swatch(service.color), service.mode),
     h('h2', {}, service.name),
     h('p.answer', {}, `${number(running)} of ${count(wanted, 'replica')} ${verb}.`),
-    service.problem && h('p.callout.problem', {}, sentence(service.problem)),
+    problem && h('p.callout.problem', {}, sentence(problem)),
     service.update && h('div.callout', { key: 'update', class: colorClass(service.color) },
       h('b', {}, `Update: ${service.update}`), bar(updated, wanted),
       `${number(updated)} of ${number(wanted)} are up to date.`, h('div.dim', {}, details.updateMessage)),
     certificateSection(id),
-    bottleneckView(id),
+    bottleneckView(id, problem),
     chartsView(),
     h('h3', {}, 'What if it…'),
     h('div.actions', {},
@@ -183,7 +186,7 @@ function serviceView(details) {
     tasks && [h('h3', {}, 'Replicas'), table(['Task', 'Node', 'State'], tasks.map(task => h('tr', { key: task.id },
       h('td', {}, link('task', task.id, task.name)),
       h('td', {}, task.node ? link('node', task.nodeID, task.node) : '–'),
-      h('td', {}, task.status, version(task) && h('span.dim', {}, `, ${version(task)}`)))))],
+      h('td.words', {}, task.status, version(task) && h('span.dim', {}, `, ${version(task)}`)))))],
     more(details.moreTasks),
   ];
 }

@@ -1,15 +1,12 @@
 // The script in the strategy editor, and the addresses that hold it.
 
-import { writeAddress } from './actions.js';
+import { writeAddress } from './address.js';
 import { byID } from './dom.js';
 import { set, state } from './state.js';
 
 /** @typedef {import('./types.js').Editor} Editor */
 
 export const maxLinkLength = 8000;
-
-/** @param {string} start @param {string} script */
-export const linkTo = (start, script) => `${start}&${new URLSearchParams({ script })}`;
 
 /** @param {string} id */
 export const openChallenge = id => location.hash = `challenge=${id}&seed=1`;
@@ -28,7 +25,7 @@ let pausing = false, edited = false;
 function keepDraft() {
   if (pausing || !edited) return;
   edited = false;
-  if (!state.draft || state.editor?.signal.aborted) return;
+  if (!state.editor || state.editor.signal.aborted) return;
   writeAddress(location.hash === typed);
   typed = location.hash;
   pausing = true;
@@ -47,8 +44,8 @@ export function endEdit() {
 
 /** @param {string} script */
 export function edit(script) {
-  update({ script, step: -1, mistake: undefined });
-  if (state.editor) set({ draft: linkTo(state.editor.start, script), shared: null });
+  update({ script, pending: '', step: -1, mistake: undefined });
+  set({ shared: null });
   edited = true;
   keepDraft();
 }
@@ -70,4 +67,4 @@ export function replaceScript(script) {
  * @param {number} seed
  */
 export const watchSeed = ({ challenge, script }, seed) =>
-  location.hash = linkTo(`challenge=${challenge?.id}&seed=${seed}`, script);
+  location.hash = `challenge=${challenge?.id}&seed=${seed}&${new URLSearchParams({ script })}`;

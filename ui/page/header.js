@@ -1,12 +1,14 @@
 // The header: the source, the health of the cluster, the search and the theme.
 
-import { openRecording, openSource, select, showError, sourcePath } from './actions.js';
+import { openRecording, select, showError, sourcePath } from './actions.js';
+import { addressOf } from './address.js';
 import { get } from './api.js';
 import { byID, h } from './dom.js';
 import { count } from './format.js';
 import { copyLink } from './link.js';
 import { wrong } from './problems.js';
-import { isPresent, set, state, stepAt } from './state.js';
+import { noLeader, set, state, stepAt } from './state.js';
+import { noResponse } from './transport.js';
 import { button, iconButton, input, menu } from './widgets.js';
 
 export function headerView() {
@@ -14,7 +16,7 @@ export function headerView() {
   return [
     h('h1', {}, h('img', { src: 'icon.svg', alt: '' }), 'miniswarm'),
     menu({ id: 'source', 'aria-label': 'Source', value: state.source.id },
-      sources.map(({ id, title }) => [id, title.replaceAll('`', '')]), openSource),
+      sources.map(({ id, title }) => [id, title.replaceAll('`', '')]), id => location.hash = addressOf(id)),
     healthView(),
     searchView(),
     state.source.kind === 'sandbox' && button('Copy link', copyLink, { id: 'share', class: 'quiet' }),
@@ -44,13 +46,14 @@ function healthView() {
   const missing = services.filter(service => service.problem || !service.mode.endsWith('job'))
     .reduce((sum, service) => sum + Math.max(0, service.wanted - service.running), 0);
   const problems = [
-    !stepAt(state.step)?.leader && 'no leader',
+    !stepAt(state.step)?.leader && noLeader(),
     totals.down > 0 && `${count(totals.down, 'node')} down`,
     missing > 0 && `${count(missing, 'replica')} missing`,
     Object.values(state.load?.traffic ?? {}).some(({ failed }) => failed >= 0.5) && 'requests failing',
   ].filter(Boolean).join(' · ');
   const others = wrong().problems.length;
-  const text = isPresent() && state.problem ? 'not connected' : problems || others > 0 && count(others, 'problem');
+  const isCutOff = state.problem === noResponse || state.source.kind === 'live' && state.problem;
+  const text = isCutOff ? 'not connected' : problems || others > 0 && count(others, 'problem');
   return button(text || (services.length ? 'All replicas running' : 'No services'), () => select(null),
     { id: 'health', class: text ? 'bad' : 'good' });
 }

@@ -1,6 +1,7 @@
 // Lessons: the reader predicts, watches the scheduler, and is told why.
 
 import { copyToSandbox, goTo, goToEnd, openSource, play } from './actions.js';
+import { writeAddress } from './address.js';
 import { h } from './dom.js';
 import { openChallenge } from './draft.js';
 import { lastStep, set, state } from './state.js';
@@ -30,6 +31,7 @@ function predict(prediction) {
   if (state.prediction) return;
   goTo(lastStep());
   set({ prediction, tab: 'timeline' });
+  writeAddress(true);
   watch();
   play();
 }
@@ -41,7 +43,7 @@ function nextQuestion() {
 }
 
 /** If the question is about a load, the service's charts are beside the map. A task would give the answer away. */
-function watch() {
+export function watch() {
   const show = state.lesson?.parts?.[state.part].show;
   if (show?.kind !== 'service') set({ selection: null, details: null });
   else set({ tab: 'details', selection: show, details: state.selection?.id === show.id ? state.details : null });
@@ -51,6 +53,9 @@ function watch() {
 export const lessonView = lesson =>
   lesson.steps ? walkthroughView(lesson.title, lesson.steps, endView(lesson)) : questionView(lesson);
 
+/** @param {string} text */
+export const exerciseView = text => h('span', {}, h('b', {}, 'Try it yourself. '), prose(text));
+
 /**
  * Says how to go on after a lesson.
  * @param {import('./types.js').Lesson} lesson
@@ -59,11 +64,11 @@ function endView({ id, exercise }) {
   const { lessons, challenges } = state.catalog;
   const next = lessons[lessons.findIndex(lesson => lesson.id === id) + 1];
   return [
-    h('p', {}, h('b', {}, 'Try it yourself. '), prose(exercise)),
+    h('p', {}, exerciseView(exercise)),
     h('div.actions', { key: 'end' },
       next ? button('Next lesson', () => openSource(next.id), { class: 'primary' })
         : button('First challenge', () => openChallenge(challenges[0].id), { class: 'primary' }),
-      button('Continue in a sandbox', copyToSandbox)),
+      button('Continue in a sandbox', () => copyToSandbox(lastStep()))),
   ];
 }
 

@@ -1,9 +1,11 @@
-// The address of the page. Its fragment names a source, or has a whole sandbox.
+// Opens the address of the page, and shares it.
 
 import { leaveSource, openSource, showError, showMap } from './actions.js';
+import { address, addressOf, opensEditor } from './address.js';
 import { post } from './api.js';
 import { h } from './dom.js';
 import { maxLinkLength, openChallenge } from './draft.js';
+import { watch } from './lessons.js';
 import { lastStep, set, state } from './state.js';
 import { openEditor } from './strategy.js';
 import { inBrowser } from './transport.js';
@@ -19,18 +21,21 @@ export async function openAddress() {
   const { signal } = restoring = new AbortController();
   const fragment = location.hash.slice(1);
   const [, link, step = -1] = /^(.*?)(?:&step=(\d{1,9}))?$/s.exec(fragment) ?? [];
-  if (!link.includes('=')) {
-    const id = link.toLowerCase();
-    await openSource(id, { fromAddress: true, step: Number(step) });
+  const id = link.split('&')[0].toLowerCase();
+  if (!id.includes('=')) {
+    await openSource(id, { fromAddress: true, step: Number(step), place: fragment });
+    if (signal.aborted) return;
+    if (state.part > 0 || state.prediction) watch();
+    const isUnknown = fragment && state.source.id && state.source.id !== id;
+    if (!isUnknown && opensEditor(state.source.link)) return location.replace(`#${addressOf(state.source.id)}`);
     if (inBrowser && !fragment) set({ tab: 'lessons', welcome: true });
-    else if (fragment && state.source.id && state.source.id !== id && !signal.aborted) {
+    else if (isUnknown) {
       showError(`There is no lesson or open view "${id}". If it was a recording, open its file again.`);
     }
     return;
   }
   try {
-    const fields = new URLSearchParams(link);
-    if (fields.has('script') || fields.has('challenge')) return await openEditor(link, Number(step), signal);
+    if (opensEditor(link)) return await openEditor(link, Number(step), signal);
     await openSource(await post('link', {}, new Blob([link]), signal), { fromAddress: true, step: Number(step) });
   } catch (error) {
     if (signal.aborted) return;
@@ -42,15 +47,14 @@ export async function openAddress() {
 /** Copies the address, with the step if that is not the last. */
 export async function copyLink() {
   showMap();
-  if (state.draft.length > maxLinkLength) return showError('This script is too long for a link. Send it as a file.');
-  if (!state.draft && !state.link) return showError(state.noLink);
-  const address = new URL(location.href);
-  const step = state.draft ? state.editor?.step ?? -1 : state.step < lastStep() ? state.step : -1;
-  address.hash = (state.draft || state.link) + (step < 0 ? '' : `&step=${step}`);
-  set({ shared: { address: address.href, copied: false } });
+  if (state.noLink) return showError(state.noLink);
+  if (address().length > maxLinkLength) return showError('This script is too long for a link. Send it as a file.');
+  const step = state.editor?.pending ? state.editor.step : state.step < lastStep() ? state.step : -1;
+  const { href } = new URL(`#${address()}${step < 0 ? '' : `&step=${step}`}`, location.href);
+  set({ shared: { address: href, copied: false } });
   // A page that came without HTTPS has no clipboard, and the user may forbid it.
-  await navigator.clipboard?.writeText(address.href)
-    .then(() => set({ shared: { address: address.href, copied: true } }), () => {});
+  await navigator.clipboard?.writeText(href)
+    .then(() => set({ shared: { address: href, copied: true } }), () => {});
 }
 
 /** Greets a visitor of the site who came without a link. */
@@ -63,8 +67,7 @@ export const welcomeView = () => state.welcome && state.tab === 'lessons' && h('
 export function sharedView() {
   if (!state.shared) return null;
   const { address, copied } = state.shared;
-  const content = state.draft ? 'your script'
-    : `${state.editor?.shown ? 'your script, and ' : ''}this sandbox with all your changes`;
+  const content = `${state.editor ? 'your script, and ' : ''}this sandbox with all your changes`;
   /** @param {Event} event */
   const onfocus = event => /** @type {HTMLInputElement} */ (event.target).select();
   return h('div.notice', { id: 'shared', role: 'status' },

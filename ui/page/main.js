@@ -4,7 +4,7 @@ import { goTo, loadStacks, loadVolumes, openRecording, select, togglePlay } from
 import { detailsView } from './details.js';
 import { byID, h, render } from './dom.js';
 import { headerView } from './header.js';
-import { lessonListView, lessonView } from './lessons.js';
+import { exerciseView, lessonListView, lessonView } from './lessons.js';
 import { openAddress, sharedView, welcomeView } from './link.js';
 import { drawMap } from './map.js';
 import { problemsView } from './problems.js';
@@ -56,9 +56,11 @@ function noticesView() {
   const { problem, error, lesson, editor, preview } = state;
   return [
     problem && h('p.notice.problem', { role: 'alert' }, problem),
-    error && h('p.notice.problem', { role: 'alert' }, error, button('Dismiss', () => set({ error: '' }))),
+    error && error !== problem &&
+      h('p.notice.problem', { role: 'alert' }, error, button('Dismiss', () => set({ error: '' }))),
     welcomeView(),
     sharedView(),
+    state.source.exercise && h('p.notice', { id: 'exercise' }, exerciseView(state.source.exercise)),
     editor && editorView(editor),
     problemsView(),
     lesson && lessonView(lesson),

@@ -4,7 +4,8 @@ import { load, select } from './actions.js';
 import { byID, h, memoize, render } from './dom.js';
 import { count, cpus, number, whole } from './format.js';
 import { animate, findMoves } from './moves.js';
-import { hasLoad, lessonStep, set, state, usageOf } from './state.js';
+import { problemOf } from './problems.js';
+import { hasLoad, lessonStep, mappedStep, set, state, usageOf } from './state.js';
 import { trafficView } from './traffic.js';
 import { noteView } from './walkthrough.js';
 import { sendersView, wayLegend } from './way.js';
@@ -59,7 +60,7 @@ function mapView(map) {
       h('b', {}, `${count(map.totals.waiting, 'task')} without a node`),
       h('div.tasks', {}, waiting.map((task, i) => taskTile(task, i === 0)))),
     groups ? h('div.groups', {}, groups.map(groupCard)) : sections(nodes)),
-    groups ? groupLegend() : lessonStep()?.entries ? wayLegend() : taskLegend(),
+    groups ? groupLegend() : mappedStep()?.entries ? wayLegend() : taskLegend(),
     nodes.length > maxLargeCards && h('p.caption', {}, usageOf('') && !state.load?.traffic && !state.preview
       ? 'The bars of a node show its CPUs and memory: what is used, and below that what is reserved.'
       : state.load?.traffic && !state.preview ? 'The bars of a node show its busy CPUs, and what is reserved.'
@@ -81,7 +82,9 @@ function layoutOf({ nodes = [], waiting = [], totals }) {
 }
 
 /** @param {import('./types.js').Service} service */
-function serviceChip({ id, name, color, running, wanted, problem, update }) {
+function serviceChip(service) {
+  const { id, name, color, running, wanted, update } = service;
+  const problem = state.preview ? service.problem : problemOf(service);
   const selected = state.selection?.id === id;
   const used = hasLoad() && !state.preview ? state.load?.services[id]?.cpu ?? null : null;
   return h('button.chip', {
@@ -136,7 +139,7 @@ function resultOf(node) {
 function nodeCard(node, tabStop, large) {
   const usage = state.preview ? undefined : usageOf(node.id);
   const result = resultOf(node);
-  return memoize(node, [tabStop, large, usage, result, state.selection, state.load?.tasks, lessonStep()],
+  return memoize(node, [tabStop, large, usage, result, state.selection, state.load?.tasks, mappedStep()],
     () => describeNode(node, tabStop, large, result, usage));
 }
 

@@ -5,7 +5,7 @@ import { capitalized, sentence } from './format.js';
 import { clock, isPresent, isSimulated, set, state } from './state.js';
 import { button, link } from './widgets.js';
 
-const firstProblems = 5;
+const firstProblems = 3;
 
 /** Returns what is wrong. The leader's list is of the present; for earlier steps the map tells what it can. */
 export function wrong() {
@@ -13,6 +13,13 @@ export function wrong() {
   if (load?.listed) return { problems: load.problems ?? [], more: load.moreProblems ?? 0 };
   return { problems: [...map?.problems ?? [], ...load?.problems ?? []], more: map?.moreProblems ?? 0 };
 }
+
+/**
+ * Says why a service lacks replicas, if anything is known.
+ * @param {import('./types.js').Service} service
+ */
+export const problemOf = ({ id, problem, running, wanted }) =>
+  problem || running < wanted && wrong().problems.find(({ about }) => about?.id === id)?.text || '';
 
 /**
  * Returns the text of a problem, with a link to its node or service.
@@ -27,7 +34,7 @@ function linkedText({ about, text }) {
 
 export function problemsView() {
   const { map, allProblems } = state;
-  if (!map || isSimulated() || state.preview) return null;
+  if (!map || isSimulated()) return null;
   const { problems, more } = wrong();
   const total = problems.length + more;
   const shown = allProblems ? problems : problems.slice(0, firstProblems);

@@ -48,15 +48,14 @@ export const sourceState = () => ({
   editor: /** @type {import('./types.js').Editor|null} */ (null),
   // What the script that is shown has done wrong after a change.
   mistake: /** @type {import('./types.js').Mistake|undefined} */ (undefined),
-  // The link to a script that has not run yet. It takes the place of the sandbox's link.
-  draft: '',
   problem: '',
   error: '',
 });
 
 export const state = {
   catalog: /** @type {import('./types.js').Catalog} */ ({ sources: [], lessons: [], challenges: [] }),
-  source: /** @type {import('./types.js').Source} */ ({ id: '', kind: 'sandbox', title: '', canChange: false }),
+  source: /** @type {import('./types.js').Source} */
+    ({ id: '', kind: 'sandbox', title: '', canChange: false, link: '' }),
   tab: 'details',
   speed: 1,
   minutes: 5,
@@ -111,12 +110,18 @@ export function lastStep() {
 /** Returns what a walkthrough says about the current step. */
 export const lessonStep = () => state.lesson?.steps?.[state.step];
 
+/** Returns the walkthrough's step if the map shows it. Its notes and requests do not hold in a preview. */
+export const mappedStep = () => state.preview ? undefined : lessonStep();
+
 /** @param {number} number @returns {import('./types.js').Step|undefined} */
 export const stepAt = number => state.steps[number - firstStep()];
 
 export const visibleSteps = () => state.steps.slice(0, lastStep() - firstStep() + 1);
 
 export const isSimulated = () => state.source.kind === 'sandbox' || state.source.kind === 'lesson';
+
+/** A real cluster may have a leader to which there is no connection. */
+export const noLeader = () => isSimulated() ? 'no leader' : 'no leader reachable';
 
 export const isPresent = () => state.source.kind === 'live' && state.step === lastStep();
 

@@ -1,10 +1,11 @@
 // A strategy of one's own: the editor, and the challenges around it. A script from a link runs only after a click.
 
 import { openSource, sourceSignal } from './actions.js';
+import { addressOf, opensEditor, sandboxLink, withDraft } from './address.js';
 import { messageOf, post } from './api.js';
 import { comparisonView, enter, gradeView } from './comparison.js';
 import { h, valueOf } from './dom.js';
-import { edit, endEdit, linkTo, maxLinkLength, openChallenge, replaceScript, update } from './draft.js';
+import { edit, endEdit, openChallenge, replaceScript, update } from './draft.js';
 import { examples, reference } from './examples.js';
 import { set, state, stepAt } from './state.js';
 import { button, facts, menu, prose } from './widgets.js';
@@ -24,45 +25,47 @@ const firstScript = Object.values(examples)[0];
  */
 export async function openEditor(link, step, signal) {
   const fields = new URLSearchParams(link);
-  const script = fields.get('script');
+  const [script, draft] = [fields.get('script'), fields.get('draft')];
   const seed = Number(fields.get('seed') ?? 1);
+  const hasRun = script !== null && (accepted.has(script) || script === history.state?.ran);
+  fields.delete('draft');
+  const whole = String(fields), hasChanges = fields.has('changes');
   for (const name of ['script', 'changes']) fields.delete(name);
   const start = String(fields);
-  const id = await post('link', {}, new Blob([script === null ? link : start]), signal);
-  const editor = { start, seed, signal, script: script ?? firstScript, step: script === null ? -1 : step };
-  const draft = script === null ? '' : link;
-  await openSource(id, { fromAddress: true, step: draft ? -1 : step, begin: { editor, draft } });
+  const id = await post('link', {}, new Blob([hasChanges ? whole : start]), signal);
+  const preset = fields.has('challenge') ? firstScript : undefined;
+  const pending = script === null ? '' : whole;
+  const editor = { start, seed, signal, preset, pending, step, script: draft ?? script ?? firstScript };
+  if (!pending) editor.step = -1;
+  await openSource(id, { fromAddress: true, step: pending ? -1 : step, begin: { editor } });
   if (signal.aborted) return;
   const challenge = state.catalog.challenges.find(({ id }) => id === fields.get('challenge'));
   update({ challenge });
   set({ groupBy: challenge?.group ?? '' });
-  if (accepted.has(script)) await run();
+  if (hasRun) await run(script);
   for (const [name, strategy] of [['Swarm', 'spread'], ['pack', 'pack']]) {
     if (!signal.aborted) await enter({ ...editor, challenge }, name, { strategy });
   }
 }
 
-async function run() {
+/** Places the services again, and repeats the changes of the sandbox. */
+async function run(script = state.editor?.script ?? '') {
   const { editor } = state;
   if (!editor || editor.running) return;
-  const { start, script, step } = editor;
   const signal = sourceSignal();
   /** @param {Partial<Editor>} changes */
   const updateIfOpen = changes => editor.signal.aborted || update(changes);
-  const fields = new URLSearchParams(state.draft || start);
-  fields.delete('script');
-  set({ draft: state.draft || linkTo(start, script) });
+  const link = sandboxLink().includes('&changes=') ? sandboxLink() : editor.start;
   endEdit(); // whatever happens, a reload keeps the script
   update({ running: true, mistake: undefined });
   try {
-    let { id, mistake } = await post('run', {}, { link: String(fields), script }, signal);
+    let { id, mistake } = await post('run', {}, { link, script }, signal);
     signal.throwIfAborted();
     if (id) {
       accepted.add(script);
-      const draft = state.editor?.script === script && state.draft.length <= maxLinkLength ? '' : state.draft;
-      const begin = { editor: state.editor, draft, groupBy: state.groupBy };
-      await openSource(id, { fromAddress: true, step, begin });
-      updateIfOpen({ shown: script, step: -1 });
+      const ran = { ...state.editor ?? editor, shown: script, pending: '', step: -1 };
+      const begin = { editor: ran, groupBy: state.groupBy };
+      await openSource(id, { fromAddress: true, step: editor.step, begin });
       mistake = await enter(editor, '', { script });
     }
     updateIfOpen({ running: false, mistake });
@@ -87,11 +90,17 @@ function onkeydown(event) {
   if (document.execCommand('insertText', false, `\n${indentation}`)) event.preventDefault();
 }
 
+/** Opens the editor beside the user's sandbox. A script cannot continue a lesson or a real cluster. */
+function editInSandbox() {
+  const link = addressOf('sandbox').startsWith('nodes=') ? addressOf('sandbox') : 'nodes=5';
+  location.hash = opensEditor(link) ? link : withDraft(link, firstScript);
+}
+
 export function challengeListView() {
   return [
     h('h2.further', {}, 'Write your own strategy'),
     h('p.answer', {}, 'A few lines decide where each task goes. Beat Swarm in a challenge, or ',
-      button('try them in a sandbox', () => location.hash = linkTo('nodes=5', firstScript), { class: 'link' }), '.'),
+      button('try them in a sandbox', editInSandbox, { class: 'link' }), '.'),
     state.catalog.challenges.map(({ id, title, summary }, i) =>
       h('button.lesson-link', { 'aria-current': id === state.editor?.challenge?.id, onclick: () => openChallenge(id) },
         h('span.number', {}, 'ABCD'[i]), h('b', {}, title), h('span.dim', {}, summary))),
@@ -136,5 +145,5 @@ export function editorView(editor) {
           h('p', {}, prose(reference.rule)), facts(reference.fields))),
       comparisonView(editor)),
     h('p.context.caption', {}, `The map shows ${strategy}`, challenge && ` on seed ${seed}`, advice,
-      !shown && new URLSearchParams(state.draft).has('changes') && ' The link\'s changes are applied afterward.'));
+      state.noLink && ` ${state.noLink} "Run" and a reload discard its changes.`));
 }

@@ -3,7 +3,7 @@
 import { goTo, goToEnd, runOn, select, togglePlay } from './actions.js';
 import { h, memoize } from './dom.js';
 import { number, percent } from './format.js';
-import { clock, firstStep, isPresent, lastStep, set, state, visibleSteps } from './state.js';
+import { clock, firstStep, isPresent, lastStep, noLeader, set, state, visibleSteps } from './state.js';
 import { bar, button, iconButton, input, menu } from './widgets.js';
 
 /** @typedef {import('./types.js').Step} Step */
@@ -36,7 +36,7 @@ export function playerView() {
     h('div.clock', {}, h('b', {}, clock(state.step)),
       state.unsettled && state.step >= last
         ? button('+1 min', runOn, { id: 'end', class: 'primary', title: 'Simulate another minute' })
-        : button(following ? '● Live' : live ? 'Go live' : 'To the end', goToEnd,
+        : button(following ? '● Live' : live && !state.problem ? 'Go live' : 'To the end', goToEnd,
           { id: 'end', class: following && 'good', disabled: !live && state.step >= last })),
     h('span.position.dim', {}, `Step ${number(Math.max(0, state.step))} of ${number(last)}`),
     h('p.now', { 'aria-live': state.playing ? 'off' : 'polite' },
@@ -63,7 +63,7 @@ function marks(steps) {
 function leaders(steps) {
   const starts = steps.filter((step, i) => i === 0 || step.leader !== steps[i - 1].leader);
   return h('div.leaders', {}, starts.map(({ number, leader }, i) => {
-    const text = leader ? `leader: ${leader}` : 'no leader';
+    const text = leader ? `leader: ${leader}` : noLeader();
     const width = percent((starts[i + 1]?.number ?? lastStep()) - number, steps.length - 1);
     return h('span', { class: !leader && 'bad', title: text, style: `width:${width}` }, text);
   }));

@@ -4,7 +4,7 @@ import { playChange, select, showError, sourcePath } from './actions.js';
 import { post } from './api.js';
 import { h } from './dom.js';
 import { millis, percent, whole } from './format.js';
-import { set, state } from './state.js';
+import { lastStep, set, state } from './state.js';
 import { button, colorClass, input, isLimit, swatch } from './widgets.js';
 
 /** @typedef {import('./types.js').Traffic} Traffic */
@@ -24,6 +24,8 @@ export function trafficView() {
   const shown = services.filter(({ id }, i) => i < maxRows || id === state.selection?.id);
   return h('section', { id: 'traffic', 'aria-label': 'Traffic', class: state.playing && 'playing' },
     shown.map(service => row(service, traffic[service.id])),
+    state.source.kind === 'sandbox' && !state.playing && state.step < lastStep() &&
+      h('p.warn', {}, 'Moving a slider replaces the later steps of the timeline.'),
     services.length > shown.length &&
       h('p.dim', {}, `and ${services.length - shown.length} more: select a service to see its traffic`));
 }
@@ -32,7 +34,7 @@ export function trafficView() {
 function row({ id, name, color }, traffic) {
   const { kind, cost, answered, failed } = traffic;
   const level = state.dragged?.service === id ? state.dragged.level : traffic.level;
-  const unit = kind === 'users' ? 'users' : 'requests/s';
+  const unit = kind === 'users' ? `user${level === 1 ? '' : 's'}` : 'requests/s';
   const verdict = state.load?.services[id].verdict ?? 'unknown';
   const fails = failed >= 0.5;
   return h('div.flow', { key: id, class: colorClass(color) },

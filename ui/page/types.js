@@ -1,7 +1,8 @@
 // The responses of the server, as its Go types define them. Empty lists are left out. This file is only read by tsc.
 
 /**
- * @typedef {{id: string, kind: 'live'|'recording'|'sandbox'|'lesson', title: string, canChange: boolean}} Source
+ * @typedef {{id: string, kind: 'live'|'recording'|'sandbox'|'lesson', title: string, canChange: boolean,
+ *   link: string, exercise?: string}} Source
  * @typedef {{sources: Source[], lessons: {id: string, title: string, summary: string, number: number}[],
  *   challenges: Challenge[]}} Catalog
  * @typedef {{kind: 'task'|'node'|'service', id: string}} Selection
@@ -84,6 +85,8 @@
  * @typedef {object} Editor
  * @property {string} start The link to the sandbox without a script and changes.
  * @property {string} script
+ * @property {string} [preset] The script of an address that has none.
+ * @property {string} pending The link that was opened, while its script has not run and nothing has changed.
  * @property {string} [shown] The script that has placed the tasks on the map.
  * @property {Challenge} [challenge]
  * @property {number} seed The seed that the map shows.
@@ -197,7 +200,8 @@
  *
  * @typedef {Record<string, string>} Change The fields of the form; "kind" says which others count.
  * @typedef {{task: string, color: number, from: string, to: string, problem: string}} Move
- * @typedef {{title: string, answer: string, moves?: Move[], moreMoves: number, map: ClusterMap}} Preview
+ * @typedef {{title: string, step: number, summary: string, answer: string, warnings?: string[], moves?: Move[],
+ *   moreMoves: number, map: ClusterMap}} Preview
  *
  * @typedef {object} LessonPart
  * @property {string} situation

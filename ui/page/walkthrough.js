@@ -2,7 +2,7 @@
 
 import { goTo } from './actions.js';
 import { h } from './dom.js';
-import { lessonStep, state } from './state.js';
+import { mappedStep, state } from './state.js';
 import { requestView } from './way.js';
 import { button, prose } from './widgets.js';
 
@@ -37,7 +37,7 @@ export function walkthroughView(title, steps, end) {
  * @param {string} hostname
  */
 export function noteView(hostname) {
-  const note = lessonStep()?.notes?.[hostname];
+  const note = mappedStep()?.notes?.[hostname];
   return note && h('div.note', { key: 'note' }, h('b', {}, note.title),
     h('ul', {}, (note.items ?? []).map(({ text, pending }) => h('li', { class: pending && 'pending' }, text))));
 }

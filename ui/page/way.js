@@ -1,7 +1,7 @@
 // The way of a request: the reader chooses an address, and arrows on the map lead to a replica and back.
 
 import { byID, h, render } from './dom.js';
-import { lessonStep, set, state } from './state.js';
+import { mappedStep, set, state } from './state.js';
 import { button } from './widgets.js';
 
 /** @typedef {import('./types.js').Way} Way */
@@ -14,7 +14,7 @@ const lane = 8;
 /** Returns the way of the latest request. Each address uses its ways in turn. */
 function latestWay() {
   const address = state.sentTo.at(-1);
-  const ways = lessonStep()?.entries?.find(({ name }) => name === address)?.ways;
+  const ways = mappedStep()?.entries?.find(({ name }) => name === address)?.ways;
   return ways?.[(state.sentTo.filter(name => name === address).length - 1) % ways.length];
 }
 
@@ -29,7 +29,7 @@ function describe({ there, back = [], task }) {
 }
 
 export function requestView() {
-  const [entries, way] = [lessonStep()?.entries, latestWay()];
+  const [entries, way] = [mappedStep()?.entries, latestWay()];
   return entries && [
     h('div.actions.choices', { key: 'send', role: 'group', 'aria-label': 'Send a request' },
       h('span', {}, 'Send a request to'),
@@ -42,7 +42,7 @@ export function requestView() {
 
 /** Shows the boxes outside the cluster. */
 export function sendersView() {
-  const entries = lessonStep()?.entries;
+  const entries = mappedStep()?.entries;
   const names = entries?.some(({ name }) => name === balancer) ? ['client', balancer] : ['client'];
   return entries && h('div.senders', { key: 'senders' }, names.map(name => h('span', { 'data-sender': name }, name)));
 }

@@ -1,9 +1,11 @@
 // What if? A form describes a change, a preview shows what would move, and a button makes the change.
 
-import { copyToSandbox, goToEnd, mapQuery, playChange, select, showMap, showSide, sourcePath } from './actions.js';
+import { copyToSandbox, goToEnd, loadPreview, playChange, select, showMap, showSide, sourcePath } from './actions.js';
 import { messageOf, post } from './api.js';
 import { byID, h, render } from './dom.js';
-import { isPresent, isSimulated, lastStep, reuseUnchanged, set, state } from './state.js';
+import { sentence } from './format.js';
+import { isPresent, isSimulated, lastStep, set, state } from './state.js';
+import { noResponse } from './transport.js';
 import { button, input, menu, more, swatch, table } from './widgets.js';
 
 /** @typedef {import('./types.js').Preview} Preview */
@@ -59,7 +61,7 @@ const captions = {
 function choicesOf(field) {
   if (!state.map) return undefined;
   const { nodes = [], services = [], totals } = state.map;
-  if (field === 'behavior') return [['', 'run'], ['crash', 'crash'], ['unhealthy', 'never get healthy']];
+  if (field === 'behavior') return [['obey', 'run'], ['crash', 'crash'], ['unhealthy', 'never get healthy']];
   if (field === 'service') return services.map(({ id, name }) => [id, name]);
   return field === 'node' && nodes.length === totals.nodes ? nodes.map(({ id, name }) => [id, name]) : undefined;
 }
@@ -92,21 +94,19 @@ function currentChange() {
 export function ask(change, complete = true) {
   set({ tab: 'whatif', change, preview: null, changeError: '', selection: null, details: null });
   showSide();
-  if (complete) loadPreview();
+  if (complete && currentChange().node !== '') previewForm();
 }
 
-async function loadPreview() {
+/**
+ * Returns what the field "Node" takes for a node: an id if it is a menu, and otherwise the name.
+ * @param {import('./types.js').ClusterNode} node
+ */
+export const nodeField = ({ id, name }) => choicesOf('node') ? id : name;
+
+async function previewForm() {
   // The defaults are fixed now, so that the change that is made is the one that was previewed.
-  const change = currentChange();
-  const { step } = state;
-  set({ change, busy: true, changeError: '', playing: isPresent() && state.playing });
-  try {
-    const preview = await post(sourcePath('preview'), mapQuery(), change);
-    preview.map.nodes = reuseUnchanged(state.map?.nodes, preview.map.nodes);
-    if (state.change === change && state.tab === 'whatif' && (state.step === step || isPresent())) set({ preview });
-  } catch (error) {
-    if (state.change === change) set({ preview: null, changeError: messageOf(error) });
-  }
+  set({ change: currentChange(), busy: true, changeError: '', playing: isPresent() && state.playing });
+  await loadPreview();
   set({ busy: false });
 }
 
@@ -122,7 +122,9 @@ async function apply() {
     if (['users', 'rate', 'autoscale'].includes(kind)) select({ kind: 'service', id: service }); // for its charts
     showMap();
   } catch (error) {
-    set({ changeError: messageOf(error) });
+    const isUnknown = messageOf(error) === noResponse;
+    set({ changeError: isUnknown ? 'miniswarm ui did not confirm the change. It may still take effect, so check the ' +
+      'timeline before you try again.' : messageOf(error) });
   }
   set({ busy: false });
 }
@@ -135,24 +137,44 @@ async function applyInSandbox() {
   await apply();
 }
 
+/** The server takes this for its last step, which the page may not have yet. */
+const newestStep = 2 ** 31 - 1;
+
 /** @param {Preview} preview */
-function confirmAndApply({ title, answer }) {
+const gist = ({ summary, warnings }) => JSON.stringify([summary, warnings]);
+
+/**
+ * Previews the change again, and makes it if the user has confirmed just that. Otherwise it asks.
+ * @param {Preview} [confirmed]
+ */
+async function confirmAndApply(confirmed) {
   const dialog = /** @type {HTMLDialogElement} */ (byID('confirm'));
+  dialog.close();
+  if (state.busy) return;
+  set({ busy: true, changeError: '', playing: true });
+  const preview = await loadPreview(newestStep);
+  set({ busy: false });
+  if (!preview) return;
+  if (confirmed && gist(confirmed) === gist(preview)) return apply();
   render(dialog, h('h2', { id: 'confirm-title' }, 'Change the live cluster?'),
-    h('p.callout', {}, h('b', {}, `If you confirm: ${title}`), answer),
-    h('div.actions', {}, button('Cancel', () => dialog.close()), button('Change the cluster', () => {
-      dialog.close();
-      apply();
-    }, { class: 'danger' })));
+    confirmed && h('p.bad', { role: 'alert' }, 'Nothing was applied, because the cluster has changed meanwhile.'),
+    h('p.callout', {}, h('b', {}, `If you confirm: ${preview.title}`), preview.answer),
+    ...warningViews(preview),
+    h('div.actions', {}, button('Cancel', () => dialog.close()),
+      button('Change the cluster', () => confirmAndApply(preview), { class: 'danger' })));
   dialog.showModal();
 }
+
+/** @param {Preview} preview */
+const warningViews = ({ warnings = [] }) =>
+  warnings.map(text => h('p.callout.problem', {}, h('b', {}, 'Warning'), sentence(text)));
 
 export function whatIfView() {
   const { kind, ...values } = currentChange();
   /** @param {Event} event */
   const onsubmit = event => {
     event.preventDefault();
-    loadPreview();
+    previewForm();
   };
   return [
     h('form', { onsubmit },
@@ -180,15 +202,15 @@ function field(name, value) {
 function previewView(preview) {
   return h('section', { id: 'preview' },
     h('p.answer', { role: 'status' }, preview.answer),
-    applyView(preview),
+    warningViews(preview),
+    applyView(),
     preview.moves && table(['Task', 'From', 'To'], preview.moves.map(move => h('tr', {},
       h('td', {}, swatch(move.color), move.task), h('td', { class: !move.from && 'dim' }, move.from || 'new'),
       h('td', { class: move.problem ? 'bad' : !move.to && 'dim' }, move.problem || move.to || 'stops')))),
     more(preview.moreMoves));
 }
 
-/** @param {Preview} preview */
-function applyView(preview) {
+function applyView() {
   const { kind, canChange } = state.source;
   if (kind === 'sandbox') {
     return [
@@ -199,9 +221,10 @@ function applyView(preview) {
   const obstacle = kind !== 'live' ? `A ${kind} cannot be changed.`
     : !kinds[state.change.kind].real ? 'This can only be simulated.'
     : !canChange ? 'To change the cluster from here, start miniswarm ui with --allow-changes.'
+    : state.problem ? 'The cluster cannot be changed while it is not connected.'
     : !isPresent() ? 'You are viewing an earlier step. Go to the end of the timeline to change the cluster.' : '';
   return [
-    h('div.actions', {}, !obstacle && button('Apply…', () => confirmAndApply(preview), { class: 'primary' }),
+    h('div.actions', {}, !obstacle && button('Apply…', confirmAndApply, { class: 'primary' }),
       button('Apply in a sandbox', applyInSandbox)),
     obstacle && h('p.dim', {}, obstacle),
   ];

@@ -14,7 +14,7 @@ export function whyView(details) {
   const [smallest, ...others] = details.alternatives ?? [];
   const scored = candidates.some(({ score }) => score);
   const headings = ['Rank', 'Node', ...scored ? ['Score'] : ['This service', 'All tasks']];
-  return [
+  const answer = [
     h('p.context', {}, swatch(task.color), link('service', task.service, details.serviceName),
       task.status !== task.observed && ` · ${task.status}`,
       placedAt >= 0 && [' · ', button(`placed at ${clock(placedAt)}`, () => goTo(placedAt), { class: 'link' })]),
@@ -29,6 +29,9 @@ export function whyView(details) {
       sentence(smallest),
       others.length > 0 && h('details', {}, h('summary.dim', {}, count(others.length, 'other way')),
         others.map(text => h('p', {}, sentence(text))))),
+  ];
+  return details.nodes === 0 ? answer : [
+    ...answer,
     h('h3', {}, '1. Filters exclude nodes'),
     filterCounts(details),
     details.candidates?.some(node => node.filters.some(({ filter }) => filter === 'memory')) &&

@@ -2,6 +2,9 @@
 
 export const inBrowser = true;
 
+/** No request fails with this text, because there is no connection to lose. */
+export const noResponse = 'The simulation is not responding.';
+
 /** How long a request may take, in milliseconds, before the page says that it waits. */
 const slowAfterMillis = 1000;
 

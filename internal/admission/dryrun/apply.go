@@ -16,16 +16,26 @@ import (
 // ApplyTo changes the services of a simulated world, with the defaults and the checks of the API. The world takes over
 // the specs in req.
 func ApplyTo(w *simulate.World, req *Request) error {
+	_, err := ApplyWithNotes(w, req)
+	return err
+}
+
+// ApplyWithNotes is [ApplyTo] that also returns the notes that a dry run prints for the services.
+func ApplyWithNotes(w *simulate.World, req *Request) (notes []string, err error) {
 	for i := range req.Services {
 		spec := &req.Services[i].Spec
 		if err := specs.Normalize(spec, specs.MaxAPIVersion); err != nil {
-			return fmt.Errorf("service %s: %w", spec.Name, withoutCode(err))
+			return nil, fmt.Errorf("service %s: %w", spec.Name, withoutCode(err))
 		}
 	}
-	if err := In(w).Apply(req); err != nil {
-		return withoutCode(err)
+	s := In(w)
+	if err := s.Apply(req); err != nil {
+		return nil, withoutCode(err)
 	}
-	return nil
+	for _, p := range s.response.Services {
+		notes = append(notes, p.Notes...)
+	}
+	return notes, nil
 }
 
 // withoutCode removes the gRPC code with which Docker's errors begin.

@@ -24,6 +24,9 @@ import (
 const (
 	// HeaderKey is the request header with the key for masked values. Without it the leader draws a key.
 	HeaderKey = "Miniswarm-Mask-Key"
+	// HeaderKeepAlive asks the leader for an empty line before the first frame, and then at least one line a second.
+	// Leaders before 0.11 ignore it.
+	HeaderKeepAlive = "Miniswarm-Keep-Alive"
 
 	formatVersion = 1
 	// maxTemplates bounds the memory of both sides. The numbers of templates are then used again.

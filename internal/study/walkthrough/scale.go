@@ -78,8 +78,9 @@ func (s *scaling) commit() {
 	add(Step{
 		Title: "A leader that is cut off cannot commit", Source: "raftstore/propose.go",
 		Text: "You run `miniswarm service scale prime=12` on node1, just as its network fails: it is silent to the " +
-			"others. It appends an entry with its term, the number of the election that it won. But an entry counts only " +
-			"when a majority has it: then it is committed. One of three is no majority, so nothing is scaled.",
+			"others, and no longer their leader. It appends an entry with its term, the number of the election that it won. " +
+			"But an entry counts only when a majority has it: then it is committed. One of three is no majority, so " +
+			"nothing is scaled.",
 	})
 
 	s.until("an election", func(f simulate.Frame) bool { return f.Leader() == "node2" })

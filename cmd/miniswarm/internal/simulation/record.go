@@ -67,7 +67,7 @@ func runRecord(e *cmdenv.Env, c *cli.Context) (err error) {
 			}
 			fmt.Fprintln(e.Stderr, "Recording. Press Ctrl-C to stop.")
 		}
-		if connected = lost == nil; connected {
+		if connected = lost == nil; f.Snapshot != nil { // an error comes with a frame that marks the gap
 			if err = file.write(f); err != nil {
 				break
 			}

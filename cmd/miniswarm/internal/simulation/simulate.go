@@ -256,7 +256,11 @@ func loadScenario(e *cmdenv.Env, c *cli.Context, nodes scenario.Nodes) (s *scena
 		*s.From, err = cmdenv.CurrentFrame(c)
 	case c.IsSet("from-recording"):
 		s.Nodes = nil
-		err = readRecordedFrames(e, c, c.String("from-recording"), func(f simulate.Frame) { s.From = &f })
+		err = readRecordedFrames(e, c, c.String("from-recording"), func(f simulate.Frame) {
+			if marksGap := !f.Full && f.Leader() == "" && len(f.Changes)+len(f.Notes) == 0; !marksGap {
+				s.From = &f
+			}
+		})
 	case c.IsSet("nodes") || c.NArg() == 0:
 		s.Nodes = scenario.NodeList{nodes}
 	}
