@@ -48,6 +48,8 @@ func describeLoad(l Load) string {
 	switch length := time.Duration(c.End()) * time.Second; {
 	case c.Peak() == 0:
 		return "no more requests"
+	case length == 0 && l.Users && c.Peak() == 1:
+		return "1 user"
 	case length == 0:
 		return number(c.Peak()) + " " + unit
 	case len(c) == 2 && c[1].Ramp:

@@ -150,9 +150,13 @@ func TestAPreviewWarnsAsADryRunDoes(t *testing.T) {
 	store := m.snap.ServiceNamed("store")
 	node := m.snap.Node(slices.Collect(m.snap.TasksOfService(store.ID))[0].NodeID)
 	more := func() bool { return true }
-	withoutData := src.at(src.checkpoints[0].step) // later, both refuse to scale
+	reportEmpty := simulate.EventFunc(func(w *simulate.World) error { // with data, both refuse to scale
+		d := cluster.WithVolumes(node.Description, []cluster.NodeVolume{{Name: "data"}})
+		return w.Commit(cluster.PatchNode(node.ID, cluster.NodePatch{Description: &d}))
+	})
+	must(t, src.apply(t.Context(), maxSteps, &change{event: reportEmpty}))
 	for m, f := range map[*moment]form{
-		withoutData: {"kind": "scale", "service": "store", "replicas": "2"}, m: {"kind": "drain", "node": node.ID},
+		src.at(maxSteps): {"kind": "scale", "service": "store", "replicas": "2"}, m: {"kind": "drain", "node": node.ID},
 	} {
 		c, err := f.change(m.snap)
 		must(t, err)

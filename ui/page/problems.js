@@ -5,7 +5,7 @@ import { capitalized, sentence } from './format.js';
 import { clock, isPresent, isSimulated, set, state } from './state.js';
 import { button, link } from './widgets.js';
 
-const firstProblems = 3;
+const firstProblems = 5;
 
 /** Returns what is wrong. The leader's list is of the present; for earlier steps the map tells what it can. */
 export function wrong() {
