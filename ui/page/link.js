@@ -14,12 +14,15 @@ import { button } from './widgets.js';
 /** Ends the request for an address that is no longer the page's. */
 let restoring = new AbortController();
 
-/** Opens what the address has. */
-export async function openAddress() {
+/**
+ * Opens what an address has. The page's own may have been overwritten since, by a lesson that was still playing.
+ * @param {string} url
+ */
+export async function openAddress(url) {
   leaveSource();
   restoring.abort();
   const { signal } = restoring = new AbortController();
-  const fragment = location.hash.slice(1);
+  const fragment = new URL(url).hash.slice(1);
   const [, link, step = -1] = /^(.*?)(?:&step=(\d{1,9}))?$/s.exec(fragment) ?? [];
   const id = link.split('&')[0].toLowerCase();
   if (!id.includes('=')) {

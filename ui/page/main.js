@@ -119,5 +119,5 @@ addEventListener('drop', event => {
 });
 
 addEventListener('resize', drawWay);
-addEventListener('hashchange', openAddress);
-openAddress();
+addEventListener('hashchange', event => openAddress(event.newURL));
+openAddress(location.href);
