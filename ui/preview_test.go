@@ -185,6 +185,15 @@ func (hungClient) ServiceRemove(ctx context.Context, _ string) error {
 	return ctx.Err()
 }
 
+// The page takes 4 s without a response for a lost connection.
+func TestAQuietTimelineRespondsInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		src, began := newSource(sourceInfo{}), time.Now()
+		src.timeline(t.Context(), -1, src.status.Revision)
+		expectEqual(t, "the wait", time.Since(began), 2*time.Second)
+	})
+}
+
 func TestAChangeOfAHungClusterEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		live := &Live{Client: hungClient{}}

@@ -14,7 +14,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/chromedp/chromedp"
 )
@@ -182,14 +181,10 @@ func (b *tab) checkAddressOfAnEditor() {
 	b.wait("return document.querySelector('#script').value === 'unfinished'")
 }
 
-// seeCutOff waits until the header says that the page is not live. The second beyond the promise is for a busy machine.
+// seeCutOff waits until the header says that the page is not live.
 func (b *tab) seeCutOff() {
 	b.t.Helper()
-	began := time.Now()
 	b.see("#health.bad", "not connected")
-	if taken := time.Since(began); taken > 6*time.Second {
-		b.t.Errorf("the header took %v", taken)
-	}
 	b.wait("return !document.querySelector('#end').textContent.includes('Live')")
 }
 
