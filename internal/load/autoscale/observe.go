@@ -59,10 +59,7 @@ func Observe(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now
 	s.Updating, s.Paused = outcome.IsUpdating(svc.Service), outcome.IsPaused(svc.UpdateStatus)
 	starved := false
 	if bottleneck.OnFullNode(h, snap, svc, now) {
-		v := bottleneck.Latest(bottleneck.Gather(h, snap, svc, now))
-		if starved = v.Code == bottleneck.NodesFull; starved && v.Futile {
-			s.NodesFull = v.Text
-		}
+		starved, s.NodesFull = bottleneck.Starved(bottleneck.Gather(h, snap, svc, now))
 	}
 	failing := failingSlots(snap, svc, now)
 	s.Failing = len(failing)

@@ -1,9 +1,12 @@
 // Package bottleneck diagnoses what limits a slow service, from the metrics of its replicas and their nodes. It has no
 // I/O, clock or goroutines: [Gather] copies the samples, and [Of] returns the diagnosis, a [usage.Verdict].
-// docs/monitoring.md describes the rules.
+// The rules share two pieces of evidence: where requests wait (waiting.go), and whether a change would reach spare
+// capacity (capacity.go). docs/monitoring.md describes them, and package simload tests that their advice comes true.
 package bottleneck
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
@@ -39,9 +42,8 @@ type Input struct {
 	Replicas []Replica
 	// Nodes has the nodes of the replicas, by id.
 	Nodes map[string]Node
-	// FreeNodes names the nodes that have free CPU capacity and may run the service. It matters only if a replica's
-	// node is full.
-	FreeNodes []string
+	// Eligible has the recent usage of the nodes that may get a new replica, by id. It is set only if CPUs are busy.
+	Eligible map[string]usage.Node
 	// Volume names a local volume that binds the replicas to their nodes.
 	Volume string
 	// Killed counts the tasks that were recently OOM-killed.
@@ -104,10 +106,21 @@ func Of(in Input) usage.Verdict {
 	return present // the replicas are new, and have had no steady diagnosis yet
 }
 
-// Latest returns the diagnosis of the last seconds alone. It follows a change sooner than [Of], and is less steady.
-func Latest(in Input) usage.Verdict {
-	v, _ := in.at(in.Now)
-	return v
+// Starved reports whether most replicas lack CPU time on full nodes, by the last seconds alone. If no node that may get
+// a new replica has any to spare either, noCPU describes the nodes.
+func Starved(in Input) (starved bool, noCPU string) {
+	f := in.metrics(in.Now)
+	if _, lacks := f.tooFewSamples(); lacks {
+		return false, ""
+	}
+	onFull, most := f.where(func(r replica) bool {
+		return r.lacksCPU() && full(r.node.Node) && (r.cap != Throttled || r.node.ownShare() >= 0.25)
+	})
+	if most && !slices.ContainsFunc(slices.Collect(maps.Values(in.Eligible)), hasFreeCPU) {
+		return true, f.describeNodes(onFull)
+	}
+	_, starved = f.where(func(r replica) bool { return r.cap == NodesFull })
+	return starved, ""
 }
 
 // at returns the diagnosis of the window that ends at a time, and whether there are enough samples for one.
@@ -119,11 +132,8 @@ func (in *Input) at(end time.Time) (v usage.Verdict, diagnosed bool) {
 	if v, lacks := f.tooFewSamples(); lacks {
 		return v, false
 	}
-	rules := []func() (usage.Verdict, bool){f.memory, f.uneven, f.nodesFull, f.throttled, f.singleThreaded, f.unclear}
-	if f.proxied() {
-		rules = append(rules, f.requestsWait, f.requestsFail, f.pending)
-	} else {
-		rules = append(rules, f.waiting, f.behind, f.pending, f.unseen)
+	rules := []func() (usage.Verdict, bool){
+		f.memory, f.uneven, f.lackOfCPU, f.mayLackCPU, f.requestsWait, f.requestsFail, f.pending, f.unseen,
 	}
 	for _, rule := range rules {
 		if v, ok := rule(); ok {

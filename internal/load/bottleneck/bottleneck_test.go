@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -134,15 +135,18 @@ func TestBottlenecks(t *testing.T) {
 		"full nodes without pressure files": {
 			stage{nodes: 3, replicas: 12, use: each(use{cpu: 0.5, waiting: -1})}, NodesFull, "at least 2 machines", true},
 		"nearly full nodes show the demand": {
-			stage{nodes: 3, replicas: 12, use: each(use{cpu: 0.46, waiting: 0.3})}, NodesFull, "add about 1 machine ", true},
+			stage{nodes: 3, replicas: 12, use: each(use{cpu: 0.46, waiting: 0.3})}, NodesFull, "add about 1 machine ", false},
 		"stolen time fills a node": {
 			stage{nodes: 1, replicas: 2, others: 1.4, steal: 1.4, use: each(use{cpu: 0.3, waiting: 0.6})},
 			NodesFull, "1.40 are stolen", true},
+		"more replicas would take CPU time from other programs": {
+			stage{nodes: 1, replicas: 1, others: 1.2, use: each(use{cpu: 0.8, waiting: 0.5})},
+			NodesFull, "add at least 1 machine", false},
 		"limits that add up to the node": {
 			stage{nodes: 1, replicas: 4, use: each(use{cpu: 0.49, limit: 0.5, throttled: 0.7, waiting: 0.5})},
 			NodesFull, "node0 is full", true},
 		"a full node beside an empty one": {
-			stage{nodes: 2, replicas: 1, use: each(use{cpu: 2, waiting: 0.5})}, NodesFull, "capacity on node1", false},
+			stage{nodes: 2, replicas: 1, use: each(use{cpu: 2, waiting: 0.5})}, NodesFull, "add replicas, for example 2 in all", false},
 		"an empty node that a constraint excludes": {
 			stage{nodes: 2, replicas: 1, use: each(use{cpu: 2}), edit: func(_ *cluster.State, s *cluster.Service) {
 				s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==node0"}}
@@ -152,7 +156,7 @@ func TestBottlenecks(t *testing.T) {
 			Throttled, "0.25 of 0.25 cores, throttled in 100% of periods", false},
 		"a small limit on a node that others fill": {
 			stage{nodes: 1, replicas: 1, others: 2, use: each(use{cpu: 0.1, limit: 0.1, throttled: 1, waiting: 0.9})},
-			Throttled, "saturated by other workloads", false},
+			Throttled, "raise it with --limit-cpu", false},
 		"single requests that are throttled": {
 			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.08, limit: 0.25, throttled: 0.6, open: 1})},
 			Idle, "0.08", true},
@@ -164,38 +168,58 @@ func TestBottlenecks(t *testing.T) {
 			SingleThreaded, "add replicas", false},
 		"one core on average is not one thread": {
 			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{cpu: 0.5 + float64(s%2), open: 1} }},
-			Idle, "1.00", true},
+			Idle, "1.00", false},
 		"two busy workers": {
-			stage{nodes: 2, replicas: 1, others: -1, use: each(use{cpu: 2})}, Unknown, "worker processes", false},
+			stage{nodes: 2, replicas: 1, others: -1, use: each(use{cpu: 2})}, SingleThreaded, "one for each worker", false},
 		"old replicas keep the clients": {
 			stage{nodes: 4, replicas: 4, use: old(use{cpu: 1, open: 20})}, Uneven, "2 of 4 replicas get almost no load", true},
 		"also if they are throttled": {
 			stage{nodes: 4, replicas: 4, use: old(use{cpu: 0.05, limit: 0.05, throttled: 1, open: 20})},
 			Uneven, "20 open", true},
+		"also if they wait for few workers": {
+			stage{nodes: 3, replicas: 12, use: func(replica, _ int) use {
+				if replica < 4 {
+					return use{cpu: 0.01, open: 15, unanswered: usage.Known(15)}
+				}
+				return use{cpu: 0.01, arriving: 1}
+			}}, Uneven, "8 of 12 replicas get almost no load", true},
+		"a steady core without a queue": {
+			stage{nodes: 2, replicas: 2, use: each(use{cpu: 1, open: 50, unanswered: usage.Known(1)})},
+			Unknown, "no queue is visible", false},
+		"clients that keep their connections must reconnect": {
+			stage{nodes: 2, replicas: 2, use: each(use{cpu: 1, open: 50, unanswered: usage.Known(40)})},
+			SingleThreaded, "4 in all, and make clients reconnect", false},
+		"a new replica would lack the data": {
+			stage{nodes: 2, replicas: 1, use: each(use{cpu: 1}), edit: func(_ *cluster.State, s *cluster.Service) {
+				s.Spec.Mode.Replicated.Replicas = new(uint64(1))
+				s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+					Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}},
+				}
+			}}, SingleThreaded, "lack the data in the local volume data", false},
 		"an unused pool on some replicas": {
 			stage{nodes: 4, replicas: 4, use: old(use{cpu: 0.01, open: 20})}, Idle, "40 open", true},
 		"a slow database behind it": {
-			stage{nodes: 2, replicas: 2, use: each(use{cpu: 0.02, open: 40, arriving: 20})}, Waiting, "about 2.0 s", true},
+			stage{nodes: 2, replicas: 2, use: each(use{cpu: 0.02, open: 40, arriving: 20})}, Waiting, "about 2.0 s", false},
 		"clients that wait in waves": {
 			stage{nodes: 1, replicas: 1, use: func(_, s int) use {
 				return use{open: 40, arriving: 40 * float64(1-min(s%3, 1))}
 			}},
-			Waiting, "40 open", true},
+			Waiting, "40 open", false},
 		"nothing is answered any more": {
 			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{open: 10 * float64(s), arriving: 10} }},
-			Waiting, "the backlog is growing", true},
+			Waiting, "the backlog is growing", false},
 		"an unused pool and quick requests": {
 			stage{nodes: 1, replicas: 1, use: each(use{open: 20, arriving: 20, unanswered: usage.Known(0)})},
 			Idle, "20 open", true},
 		"an unused pool and slow requests": {
 			stage{nodes: 1, replicas: 1, use: each(use{open: 500, arriving: 10, unanswered: usage.Known(20)})},
-			Waiting, "about 2.0 s", true},
+			Waiting, "about 2.0 s", false},
 		"slow answers on kept connections": {
 			stage{nodes: 3, replicas: 12, use: each(use{open: 2, unanswered: usage.Known(1.5)})},
-			Waiting, "18 of 24 open connections await a response", true},
+			Waiting, "18 of 24 open connections await a response", false},
 		"clients that have replied to a ping": {
 			stage{nodes: 1, replicas: 1, use: each(use{open: 1000, arriving: 3, unanswered: usage.Known(250)})},
-			Idle, "1000 open", true},
+			Idle, "1000 open", false},
 		"replicas that have just filled their node": {
 			stage{nodes: 1, replicas: 4, use: from(34, use{cpu: 0.5, waiting: 0.5})},
 			NodesFull, "100% of 2 cores", true},
@@ -203,7 +227,7 @@ func TestBottlenecks(t *testing.T) {
 			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.54, waiting: 0.45})}, Unknown, "45% of the time", false},
 		"busy, and most requests wait": {
 			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.6, open: 40, unanswered: usage.Known(38)})},
-			Unknown, "38 of 40", false},
+			Waiting, "38 of 40", false},
 		"no processor on a node that is not full": {
 			stage{nodes: 1, replicas: 2, use: each(use{cpu: 0.2, waiting: 0.8})}, Unknown, "80% of the time", false},
 		"a queue on nodes whose machine is crowded": {
@@ -214,10 +238,10 @@ func TestBottlenecks(t *testing.T) {
 			Unknown, "for a CPU 40% of the time", false},
 		"a slow database and a little CPU pressure": {
 			stage{nodes: 3, replicas: 4, use: queue(0.15)},
-			Waiting, "such as a database", true},
+			Waiting, "such as a database", false},
 		"almost no CPU time on a full node": {
 			stage{nodes: 1, replicas: 4, others: 2, use: each(use{cpu: 0.01, waiting: 0.66, open: 1})},
-			NodesFull, "node0 is full", true},
+			NodesFull, "node0 is full", false},
 		"memory has just grown to the limit": {
 			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{memory: 11 + 80*float64(s/40)} }},
 			Memory, "91MiB of 100MiB", false},
@@ -226,21 +250,21 @@ func TestBottlenecks(t *testing.T) {
 		"small pools and health checks": {
 			stage{nodes: 3, replicas: 3, use: each(use{cpu: 0.02, open: 5, arriving: 1})}, Idle, "15 open", true},
 		"pools and a few short connections": {
-			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.01, open: 200, arriving: 3})}, Idle, "200 open", true},
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.01, open: 200, arriving: 3})}, Idle, "200 open", false},
 		"a pool that has just been opened": {
 			stage{nodes: 1, replicas: 1, use: func(_, s int) use {
 				return use{open: 50 * float64(min(s/34, 1)), arriving: map[int]float64{34: 50}[s]}
 			}}, Idle, "keeps up", true},
 		"the story's users, who wait between requests": {
-			stage{nodes: 3, replicas: 12, use: each(use{cpu: 0.2, open: 167})}, Idle, "not make it faster", true},
+			stage{nodes: 3, replicas: 12, use: each(use{cpu: 0.2, open: 167})}, Idle, "can only shorten its responses", false},
 		"many short connections": {
-			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.3, open: 5, arriving: 600})}, Idle, "600 new", true},
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.3, open: 5, arriving: 600})}, Idle, "600 new", false},
 		"a quiet service on a full node": {
 			stage{nodes: 1, replicas: 2, others: 2, use: each(use{cpu: 0.01, waiting: 0.3, open: 1})},
-			Idle, "keeps up", true},
+			Idle, "keeps up", false},
 		"the same without pressure files": {
 			stage{nodes: 1, replicas: 2, others: 2, use: each(use{cpu: 0.01, waiting: -1, open: 1})},
-			Idle, "keeps up", true},
+			Idle, "keeps up", false},
 		"unknown connections": {
 			stage{nodes: 1, replicas: 1, use: each(use{open: -1, arriving: -1})}, Unknown, "cannot be counted", false},
 		"only health checks": {
@@ -354,7 +378,7 @@ func TestNoiseDoesNotChangeTheDiagnosis(t *testing.T) {
 
 func TestADiagnosisAtAThresholdLastsSomeSeconds(t *testing.T) {
 	r := rand.New(rand.NewPCG(testseed.First(t)+1, 2))
-	edge := stage{nodes: 1, replicas: 1, use: func(int, int) use { return use{cpu: oneCore - 0.1 + 0.2*r.Float64()} }}
+	edge := stage{nodes: 1, replicas: 1, use: func(int, int) use { return use{cpu: 0.82 + 0.06*r.Float64()} }}
 	all := edge.play(600)[30:]
 	if n := changes(all); n == 0 || n > len(all)/12 {
 		t.Errorf("%d changes in %d seconds", n, len(all))
@@ -390,7 +414,8 @@ func TestBottlenecksWithRequests(t *testing.T) {
 		"few, all bad": {with(0, 0.1, 0.1, 2, 0), use{}, Unknown, "100% errors"},
 		"one bad":      {with(0, 1, 0.1, 2, 0), use{}, Idle, "10% errors"},
 		"a full core":  {with(1, 10, 0, 800, 8), use{}, SingleThreaded, "latency 800 ms"},
-		"one client":   {with(0.6, 100, 0, 20, 2), with(0, 0, 0, -1, 0), Uneven, "--balance source"},
+		"one client":   {with(1, 100, 0, 80, 8), with(0, 0, 0, -1, 0), Uneven, "--balance source"},
+		"a light one":  {with(0.6, 100, 0, 20, 2), with(0, 0, 0, -1, 0), Idle, "keeps up"},
 	} {
 		v := stage{nodes: 2, replicas: 2, use: func(replica, _ int) use {
 			if replica == 1 && c.second != (use{}) {
@@ -416,7 +441,8 @@ func TestANewReplicaDoesNotHideItsErrors(t *testing.T) {
 			young.Samples = append(young.Samples, p)
 		}
 	}
-	v := Latest(Input{Now: now, Period: time.Second, Replicas: []Replica{old, young}, Nodes: map[string]Node{"n": node}})
+	in := Input{Now: now, Period: time.Second, Replicas: []Replica{old, young}, Nodes: map[string]Node{"n": node}}
+	v, _ := in.at(now)
 	if v.Code != Unknown || !strings.Contains(v.Text, "50% errors") {
 		t.Errorf("%s: %s", v.Code, v.Text)
 	}

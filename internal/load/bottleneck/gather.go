@@ -15,8 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// This file collects the input for diagnosing a service's bottleneck from the leader's history of metrics. A node is
-// full if its CPU utilization is at least fullFrom (metrics.go).
+// This file collects the input for diagnosing a service's bottleneck from the leader's history of metrics.
 
 // recentOOMKill is how long an OOM-killed task determines the diagnosis.
 const recentOOMKill = time.Minute
@@ -29,7 +28,7 @@ func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now 
 	if volumeplace.Stays(svc) {
 		in.Volume = volumeplace.First(svc.Spec.TaskTemplate.ContainerSpec)
 	}
-	anyFull, used := false, map[*cluster.Node]bool{}
+	busy, used := false, map[*cluster.Node]bool{}
 	for t := range snap.TasksOfService(svc.ID) {
 		reported := wallclock.Past(tasktime.Reported(t), now)
 		if t.Status.State == swarm.TaskStateFailed && now.Sub(reported) < recentOOMKill &&
@@ -43,11 +42,12 @@ func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now 
 		if !t.Running() || n == nil {
 			continue
 		}
-		in.Replicas = append(in.Replicas, Replica{NodeID: n.ID, Started: reported, Samples: h.Replica(t.ID, after)})
+		r := Replica{NodeID: n.ID, Started: reported, Samples: h.Replica(t.ID, after)}
+		in.Replicas, busy = append(in.Replicas, r), busy || slices.ContainsFunc(r.Samples, mayBeCapped)
 		if _, known := in.Nodes[n.ID]; !known {
 			samples := h.Node(n.ID, after)
 			in.Nodes[n.ID] = Node{Name: n.Description.Hostname, Samples: samples}
-			anyFull = anyFull || slices.ContainsFunc(samples, fullAt)
+			busy = busy || slices.ContainsFunc(samples, fullAt)
 		}
 	}
 	for n := range used {
@@ -56,14 +56,14 @@ func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now 
 		}
 	}
 	slices.SortFunc(in.LackMemory, scheduler.CompareNames)
-	if anyFull && svc.Spec.Mode.Replicated != nil {
-		in.FreeNodes = nodesWithFreeCPU(h, snap, svc, now.Add(-span))
+	if busy && svc.Spec.Mode.Replicated != nil {
+		in.Eligible = eligibleNodes(h, snap, svc, now.Add(-span))
 	}
 	return in
 }
 
-// OnFullNode reports whether a node of the service has been full lately. Otherwise [Latest] cannot be [NodesFull], and
-// this costs a small part of [Gather].
+// OnFullNode reports whether a node of the service has been full lately. Otherwise it cannot be [Starved], and this
+// costs a small part of [Gather].
 func OnFullNode(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
 	span, _ := (&Input{Period: h.Period()}).window()
 	seen := map[string]bool{}
@@ -81,38 +81,35 @@ func OnFullNode(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, 
 
 func fullAt(p usage.Point[usage.Node]) bool { return full(p.Use) }
 
-const (
-	// freeBelow leaves a gap to fullFrom: a node that is almost full is no help.
-	freeBelow = 0.75
-	// maxFreeNodes limits how many nodes with free CPU capacity the advice names.
-	maxFreeNodes = 3
-)
-
-func hasFreeCPU(samples []usage.Point[usage.Node]) bool {
-	use := usage.Mean(samples)
-	return use.Busy.Per(use.CPUs).Or(1) < freeBelow
+// mayBeCapped is true for a sample of each replica that is held back by its limit or its threads.
+func mayBeCapped(p usage.Point[usage.Replica]) bool {
+	return p.Use.CPU.Or(0) >= 0.7 || p.Use.CPU.Per(p.Use.CPULimit).Or(0) >= 0.8
 }
 
-// nodesWithFreeCPU returns some nodes that have free CPU capacity and meet the service's constraints.
-func nodesWithFreeCPU(
+// hasFreeCPU leaves a gap to fullFrom: a node that is almost full is no help.
+func hasFreeCPU(n usage.Node) bool { return n.Busy.Per(n.CPUs).Or(1) < 0.75 }
+
+// eligibleNodes returns the usage of the nodes that meet the service's constraints.
+func eligibleNodes(
 	h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, after time.Time,
-) (names []string) {
+) map[string]usage.Node {
 	var constraints []scheduler.Constraint
 	if p := svc.Spec.TaskTemplate.Placement; p != nil {
 		constraints, _ = scheduler.ParseConstraints(p.Constraints) // the scheduler, too, ignores what does not parse
 	}
+	nodes := map[string]usage.Node{}
 	for n := range snap.Nodes() {
 		if n.Status.State != swarm.NodeStateReady || n.Spec.Availability != swarm.NodeAvailabilityActive ||
 			slices.ContainsFunc(constraints, func(c scheduler.Constraint) bool { return !c.Matches(n) }) {
 			continue
 		}
 		// The last samples alone show a node that has only just become full.
-		if samples := h.Node(n.ID, after); hasFreeCPU(samples) && hasFreeCPU(samples[max(0, len(samples)-3):]) {
-			if names = append(names, n.Description.Hostname); len(names) == maxFreeNodes {
-				break
-			}
+		samples := h.Node(n.ID, after)
+		use, lately := usage.Mean(samples), usage.Mean(samples[max(0, len(samples)-3):])
+		if lately.Busy.Or(0) > use.Busy.Or(0) {
+			use = lately
 		}
+		nodes[n.ID] = use
 	}
-	slices.SortFunc(names, scheduler.CompareNames)
-	return names
+	return nodes
 }

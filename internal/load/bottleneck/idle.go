@@ -2,6 +2,7 @@ package bottleneck
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
@@ -32,6 +33,7 @@ func (f *metrics) pending() (usage.Verdict, bool) {
 func (f *metrics) unseen() (usage.Verdict, bool) {
 	const queue = "if it is a queue worker, the queue length shows whether it needs more replicas"
 	switch open, counted := f.total.OpenConnections.Get(); {
+	case f.proxied():
 	case !counted && !f.total.OpenRequests.Known():
 		return unknown(f.use()+", and its connections cannot be counted", ""), true
 	case !counted || open > 0:
@@ -56,6 +58,11 @@ func (f *metrics) idle() usage.Verdict {
 	text := "keeps up with the load: " + f.use()
 	if open, known := f.total.OpenConnections.Get(); known && !f.proxied() {
 		text += fmt.Sprintf(", with %s and %.0f new per second in total", connections(open), f.total.NewConnections.Or(0))
+	}
+	// From about this load on, requests sometimes meet, and wait for each other.
+	meet := func(r replica) bool { return max(r.needingCPU(), r.waiting) >= 0.5 || r.node.busy() >= 0.35 }
+	if slices.ContainsFunc(f.replicas, meet) {
+		return usage.Verdict{Code: Idle, Text: text, Advice: "at this load, more replicas can only shorten its responses"}
 	}
 	return usage.Verdict{
 		Code: Idle, Futile: true, Text: text, Advice: "more replicas will not make it faster at this load",

@@ -53,7 +53,7 @@ func TestBottlenecksOfRealPrograms(t *testing.T) {
 		"postgres-pool":        {Idle, "keeps up", true},
 		"postgres-working":     {Idle, "keeps up", true},
 		// Twelve requests to a domain have waited for 20 s, and have just ended. The count is a mean.
-		"site-after-lock": {Waiting, "11 requests await", true},
+		"site-after-lock": {Waiting, "11 requests await", false},
 		// nginx 1.22 sends large files to eight slow clients, or has filled its memory limit with small ones.
 		"nginx-downloads": {Unknown, "8 of 8 open connections", false},
 		"nginx-cache":     {Idle, "keeps up", true},

@@ -156,9 +156,11 @@ func (r *Replica) Pressure(l *Load, nodeCores float64) (throttled, denied, waiti
 		ready = min(ready, l.Cores)
 	}
 	if r.Limit > 0 && r.Available >= r.Limit && min(ready, nodeCores) > r.Limit {
-		throttled, denied = often, mul(often, min(ready, nodeCores)-r.Limit)
+		// The more requests fit into a quota, the less often they use it up.
+		throttled = min(often, power(u, r.quota(l.Cost.Seconds()).requests))
+		denied = mul(often, min(ready, nodeCores)-r.Limit)
 	}
-	return throttled, denied, mul(often, max(0, 1-r.Available/ready))
+	return throttled, denied, max(0, min(mul(often, 1-r.Available/ready), r.Queue-r.CPU))
 }
 
 // Unanswered returns the number of clients that wait for the replica.

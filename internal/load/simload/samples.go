@@ -1,6 +1,8 @@
 package simload
 
 import (
+	"cmp"
+	"math"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -97,12 +99,34 @@ func (s *State) Stats(snap *cluster.Snapshot, now time.Time) usage.Stats {
 	h := s.History(now)
 	stats := h.Stats(snap, now, services)
 	for i, svc := range services {
-		stats.Services[i].Verdict = bottleneck.Of(bottleneck.Gather(h, snap, svc, now))
+		stats.Services[i].Verdict = s.diagnose(bottleneck.Gather(h, snap, svc, now), svc.ID)
 		if d, ok := s.Decision(svc.ID); ok {
 			stats.Services[i].Autoscale = d.String()
 		}
 	}
 	return stats
+}
+
+// Diagnose returns the bottleneck of a service.
+func (s *State) Diagnose(snap *cluster.Snapshot, serviceID string, now time.Time) usage.Verdict {
+	return s.diagnose(bottleneck.Gather(s.History(now), snap, snap.Service(serviceID), now), serviceID)
+}
+
+// diagnose adds what the model's means leave out, and the diagnosis needs: requests arrive at random, so a replica's
+// CPU usage scatters unless its threads run all the time.
+func (s *State) diagnose(in bottleneck.Input, serviceID string) usage.Verdict {
+	load, _, _ := s.Load(serviceID, in.Now)
+	steps := [...]float64{-1, 0.5, 0, -0.5, 1} // their mean is 0, and their variance 1/2
+	for _, r := range in.Replicas {
+		for i := range r.Samples {
+			use := &r.Samples[i].Use
+			cpu, rest := use.CPU.Or(0), cmp.Or(load.Cores, math.Inf(1))-use.CPU.Or(0)-use.Waiting.Or(0)
+			// The work of a second has the variance 2·cpu·cost, with Poisson arrivals and exponential costs.
+			reach := min(cpu, 2*math.Sqrt(cpu*load.Cost.Seconds()), max(0, rest))
+			use.CPU = usage.Known(cpu + float64(reach*steps[i%len(steps)]))
+		}
+	}
+	return bottleneck.Of(in)
 }
 
 // Samples returns the last sample of each working replica of a service, by the id of its task.

@@ -62,7 +62,7 @@ func (q Question) answerAboutLoad(f simulate.Frame) (Answer, error) {
 }
 
 func bottleneckOf(f simulate.Frame, serviceID string) usage.Verdict {
-	return bottleneck.Of(bottleneck.Gather(f.Traffic.History(f.Time), f.Snapshot, f.Snapshot.Service(serviceID), f.Time))
+	return f.Traffic.Diagnose(f.Snapshot, serviceID, f.Time)
 }
 
 // DescribeSecond tells the metrics of a second in a sentence.

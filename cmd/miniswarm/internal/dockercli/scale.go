@@ -112,12 +112,15 @@ func adviseOnScale(rc *recordingCLI, cmd *cobra.Command, growing url.Values) {
 			}
 		}
 		if len(growing) > 0 {
-			stats, _ := daemonclient.Read[usage.Stats](ctx, cl, api.Stats, growing) // an older leader diagnoses nothing
+			stats, _ := daemonclient.Read[usage.Stats](ctx, cl, api.Stats, growing) // the note is optional
 			for _, s := range stats.Services {
-				// A service that keeps up is scaled for redundancy, or for load that is yet to come.
-				if s.Verdict.Futile && s.Verdict.Code != bottleneck.Idle {
-					fmt.Fprintf(rc.Err(), "More replicas will not make %s faster (%s): %s\n",
-						s.Name, s.Verdict, bottleneck.Sentence(s.Verdict))
+				const note = "More replicas %s not make %s faster (%s): %s\n"
+				switch v := s.Verdict; {
+				case v.Code == bottleneck.Idle: // it is scaled for redundancy, or for load that is yet to come
+				case v.Futile:
+					fmt.Fprintf(rc.Err(), note, "will", s.Name, v, bottleneck.Sentence(v))
+				case v.Code == bottleneck.Waiting:
+					fmt.Fprintf(rc.Err(), note, "may", s.Name, v, bottleneck.Sentence(v))
 				}
 			}
 		}

@@ -34,7 +34,7 @@ func serveBottlenecks(t *testing.T, updates *atomic.Int32) (host string) {
 		case r.URL.Path == api.Stats.Path():
 			var stats usage.Stats
 			for _, id := range r.URL.Query()["service"] {
-				v := usage.Verdict{Code: id, Text: "why", Futile: id != "throttled"}
+				v := usage.Verdict{Code: id, Text: "why", Futile: id == "idle" || id == "uneven"}
 				stats.Services = append(stats.Services, usage.ServiceStats{Name: id, Verdict: v})
 			}
 			response = stats
@@ -61,7 +61,8 @@ func TestScaleNamesEachSlowServiceThatMoreReplicasCannotHelp(t *testing.T) {
 		notes, updates int
 		want           string
 	}{
-		{"idle=3 throttled=3 waiting=3", 1, 3, "will not make waiting faster (waiting): why"},
+		{"idle=3 throttled=3 uneven=3", 1, 3, "will not make uneven faster (uneven): why"},
+		{"waiting=3", 1, 1, "may not make waiting faster (waiting): why"},
 		{"idle=1 waiting=2", 0, 2, ""},
 		{"idle=3 auto=3", 0, 0, "The other services were not scaled either."},
 	} {
@@ -73,7 +74,7 @@ func TestScaleNamesEachSlowServiceThatMoreReplicasCannotHelp(t *testing.T) {
 			}
 		}
 		text, sent := errs.String(), int(updates.Swap(0))
-		if strings.Count(text, "will not make") != c.notes || sent != c.updates || !strings.Contains(text, c.want) {
+		if strings.Count(text, " not make") != c.notes || sent != c.updates || !strings.Contains(text, c.want) {
 			t.Errorf("%s: %d updates, and %q", c.args, sent, text)
 		}
 	}

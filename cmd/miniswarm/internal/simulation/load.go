@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"net/url"
 	"os"
 	"slices"
@@ -158,8 +159,10 @@ func measureLoads(e *cmdenv.Env, c *cli.Context, s *scenario.Scenario, loads sce
 			fmt.Fprintln(notes, "If clients send several requests on one connection, a request costs less: use --cost.")
 		}
 		if !c.IsSet("cores") && now.Verdict.Code == bottleneck.SingleThreaded {
-			loads[name].Cores = new(1.0)
-			fmt.Fprintln(notes, "A replica uses one core at most, according to its diagnosed bottleneck.")
+			cores := max(1, math.Round(now.CPU.Or(0)/float64(max(1, now.Sampled))))
+			loads[name].Cores = &cores
+			fmt.Fprintf(notes, "A replica uses %s at most, according to its diagnosed bottleneck.\n",
+				plural.Count(int(cores), "core"))
 		}
 	}
 	others := slices.DeleteFunc(stats.Services, func(use usage.ServiceStats) bool {
