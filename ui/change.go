@@ -281,12 +281,12 @@ func (c *change) Apply(w *simulate.World) error {
 	case c.editNode != nil:
 		return c.updateNode(w, node)
 	case c.editService != nil:
-		return c.putService(w, service.ID, &service.Spec, c.editService)
+		return c.putSpec(w, service.ID, &service.Spec, c.editService)
 	case c.create != nil:
 		if c.memoryUse > 0 {
 			w.MeasureMemory(c.create.Name, c.memoryUse)
 		}
-		return c.putService(w, "", c.create, func(*swarm.ServiceSpec) {})
+		return c.putSpec(w, "", c.create, func(*swarm.ServiceSpec) {})
 	case c.strategy != "":
 		return w.SetStrategy(c.strategy)
 	case c.kind == "remove":
@@ -316,8 +316,8 @@ func (c *change) updateNode(w *simulate.World, old *cluster.Node) error {
 	return nil
 }
 
-// putService creates or updates a service with an edited deep copy of spec.
-func (c *change) putService(w *simulate.World, id string, spec *swarm.ServiceSpec, edit func(*swarm.ServiceSpec)) error {
+// putSpec creates or updates a service with an edited deep copy of spec.
+func (c *change) putSpec(w *simulate.World, id string, spec *swarm.ServiceSpec, edit func(*swarm.ServiceSpec)) error {
 	planned := dryrun.Service{ID: id}
 	text, err := json.Marshal(spec)
 	if err == nil {
