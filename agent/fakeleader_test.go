@@ -315,14 +315,6 @@ func (m *manager) hear(f protocol.FromAgent) *protocol.ToAgent {
 		return &protocol.ToAgent{StatusAck: &protocol.StatusAck{Seq: f.Status.Seq}}
 	case f.MeshAck != nil:
 		m.record.meshAcks = append(m.record.meshAcks, *f.MeshAck)
-	case f.LogChunk != nil:
-		line := string(f.LogChunk.Data)
-		if f.LogChunk.Details != "" {
-			line = f.LogChunk.Details + " " + line
-		}
-		m.record.logLines = append(m.record.logLines, f.LogChunk.Stream+": "+line)
-	case f.LogEnd != nil:
-		m.record.logEnds = append(m.record.logEnds, *f.LogEnd)
 	}
 	return nil
 }
@@ -487,3 +479,23 @@ func (f *fakeMesh) setHangs() { f.mu.Lock(); defer f.mu.Unlock(); f.hangs, f.ver
 func (f *fakeMesh) verifications() int { f.mu.Lock(); defer f.mu.Unlock(); return f.verified }
 
 func (f *fakeMesh) setFail(v bool) { f.mu.Lock(); defer f.mu.Unlock(); f.fail = v }
+
+// readLog records the lines and the end of a log, which the agent serves on a stream. It does not wait for them.
+func (m *manager) readLog(ctx context.Context, a *Agent, req protocol.LogRequest) {
+	go func() {
+		err := a.readLog(ctx, req, func(l protocol.LogMessage) error {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.record.logLines = append(m.record.logLines, l.Stream+": "+strings.TrimLeft(l.Details+" ", " ")+string(l.Data))
+			return nil
+		})
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if end := (protocol.LogEnd{ID: req.ID}); ctx.Err() == nil {
+			if err != nil {
+				end.Err = err.Error()
+			}
+			m.record.logEnds = append(m.record.logEnds, end)
+		}
+	}()
+}

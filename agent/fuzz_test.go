@@ -65,7 +65,6 @@ func FuzzWhatLeadersSay(f *testing.F) {
 		_ = a.dataPlane.Sync(ctx)
 		cancel()
 		a.worker.wait()
-		s.logs.wait()
 		a.streams.wait()
 		_ = ours.Close()
 		_ = theirs.Close()

@@ -158,12 +158,9 @@ func (a *Agent) streamHandler() http.Handler {
 	mux.HandleFunc("POST /planned-paths", servePathQuery(a.checkPlannedPaths))
 	mux.HandleFunc("POST /planned-volumes", servePathQuery(a.checkPlannedVolumes))
 	mux.HandleFunc("POST /missing-paths", servePathQuery(a.missingPaths))
-	mux.HandleFunc("POST /path-kinds", servePaths(pathKinds))
 	mux.HandleFunc("POST /path-facts", servePathQuery(a.pathFacts))
 	mux.Handle("POST /edit-checks", serveEditChecks(a.project))
-	mux.Handle("POST /seed-obstacles", serveSeedObstacles(a.project))
 	mux.HandleFunc("POST /service-warnings/{id}", a.serveServiceWarnings)
-	mux.Handle("POST "+protocol.PathReadiness+"{task}", serveResponses(a.worker.runnerOf))
 	mux.Handle("POST "+protocol.PathProbe+"{task}", serveProbe(a.worker.runnerOf))
 	mux.Handle("GET "+protocol.PathReadiness+"{task}", serveExposed(a.worker.runnerOf))
 	if a.cfg.Proxy != nil {

@@ -32,9 +32,6 @@ func TestNodeNetworkGivesExternalNames(t *testing.T) {
 
 func TestNodeNetworkShowsOnlyReplicasToProxies(t *testing.T) {
 	task := taskOnBridge()
-	if task.Feature() != cluster.FeatureNodeNetworks {
-		t.Error("an old node could get the task")
-	}
 	c, err := docker.Translate(task, docker.Node{}, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -1,8 +1,6 @@
 package agent
 
 import (
-	"encoding/json"
-	"net/http"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -29,26 +27,6 @@ func newProjectStore(cfg Config, blobs projectmounts.Blobs) *projectmounts.Store
 	}
 	dir, _ := filepath.Abs(filepath.Join(cfg.StateDir, "files")) // the engine refuses a path that is not absolute
 	return projectmounts.New(dir, blobs, volumes)
-}
-
-// serveSeedObstacles tells a 0.6 leader whether volumes can be updated to new seeds. The request maps volume names to
-// seed ids. The response maps each name to its obstacle, or to "" if there is none. See also serveEditChecks.
-func serveSeedObstacles(project *projectmounts.Store) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		var seeds map[string]string // by volume
-		if err := json.NewDecoder(r.Body).Decode(&seeds); err != nil {
-			http.Error(w, "cannot read the list of volumes: "+err.Error(), http.StatusBadRequest)
-			return
-		}
-		obstacles := make(map[string]string)
-		for name, id := range seeds {
-			obstacles[name] = ""
-			if err := project.Obstacle(r.Context(), name, id); err != nil {
-				obstacles[name] = err.Error()
-			}
-		}
-		_ = json.NewEncoder(w).Encode(obstacles) // the leader tolerates a missing response
-	}
 }
 
 // revertEdits reverts the edits of a failed start-first update. Edits are applied when a task starts, so the failed

@@ -39,29 +39,7 @@ func serveProbe(runnerOf func(taskID string) *runner) http.HandlerFunc {
 	}
 }
 
-// serveResponses is serveProbe for leaders before 0.7. For a replica that is not running, it returns the responses that
-// were expected of it.
-func serveResponses(runnerOf func(taskID string) *runner) http.HandlerFunc {
-	return func(w http.ResponseWriter, req *http.Request) {
-		var targets []protocol.Target
-		if err := json.NewDecoder(req.Body).Decode(&targets); err != nil {
-			http.Error(w, "cannot read the list of ports and domains: "+err.Error(), http.StatusBadRequest)
-			return
-		}
-		var responses []protocol.Response
-		r := runnerOf(req.PathValue("task"))
-		if c := r.container(); c != nil {
-			if _, st := r.current(); st.State == swarm.TaskStateRunning {
-				responses = c.Responses(req.Context(), targets)
-			} else {
-				responses = c.Readiness.Missed(targets)
-			}
-		}
-		_ = json.NewEncoder(w).Encode(responses) // the leader asks another replica
-	}
-}
-
-// serveExposed is like serveResponses for a replica without published ports and domains.
+// serveExposed returns the exposed ports on which a replica without published ports and domains listens.
 func serveExposed(runnerOf func(taskID string) *runner) http.HandlerFunc {
 	return func(w http.ResponseWriter, req *http.Request) {
 		var exposed []protocol.Expectation

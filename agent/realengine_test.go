@@ -494,15 +494,8 @@ func TestOnAnEngine(t *testing.T) {
 		for _, id := range []string{"plain", "tty"} {
 			n.reaches(id, running)
 			n.report(id)
-			m.send(protocol.ToAgent{
-				LogRequest: &protocol.LogRequest{
-					ID:     id,
-					TaskID: id,
-					Stdout: true,
-					Stderr: true,
-					Follow: true,
-					Tail:   "all",
-				},
+			m.readLog(t.Context(), n.agent, protocol.LogRequest{
+				ID: id, TaskID: id, Stdout: true, Stderr: true, Follow: true, Tail: "all",
 			})
 		}
 		stop := func(id string) {

@@ -69,7 +69,6 @@ type session struct {
 	leader  string // address
 	seeks   uint64 // see Agent.managersToAsk
 	dec     *json.Decoder
-	logs    *logRequests
 	periods chan time.Duration // capacity 1; a new heartbeat period
 
 	leaderUnresponsive atomic.Bool   // the leader has timed out, and has sent nothing since
@@ -95,7 +94,6 @@ func newSession(a *Agent, conn net.Conn, leader string, seeks uint64) *session {
 		conn:    conn,
 		leader:  leader,
 		seeks:   seeks,
-		logs:    newLogRequests(),
 		periods: make(chan time.Duration, 1),
 
 		searchDue:    wakeup.New(),
@@ -156,7 +154,6 @@ func (a *Agent) serve(ctx context.Context, conn net.Conn, leader string, seeks u
 		return context.Cause(ctx)
 	})
 	err = g.Wait()
-	s.logs.wait()
 	return err
 }
 
@@ -250,20 +247,20 @@ func (s *session) sendHello(running ...string) error {
 		EngineGone:  s.a.presence.Gone(),
 		Version:     cfg.Version,
 		Epoch:       s.a.currentEpoch(),
-		LogStream:   true,
 		Instance:    cfg.Instance,
 
-		WireGuard:        s.a.wireGuard(),
-		FromDataAddr:     s.fromDataAddr(),
-		BackendChanges:   true,
-		Readiness:        cfg.Listeners != nil,
-		ExposedReadiness: cfg.Listeners != nil,
-		Proxy:            cfg.Proxy != nil,
-		MeshDigest:       s.a.dataPlane.Digest(),
-		Running:          running,
-		KeepsLogs:        retainsLogs,
-		LogServices:      logServices,
-		VolumeHistory:    history,
+		WireGuard:     s.a.wireGuard(),
+		FromDataAddr:  s.fromDataAddr(),
+		Readiness:     cfg.Listeners != nil,
+		Proxy:         cfg.Proxy != nil,
+		MeshDigest:    s.a.dataPlane.Digest(),
+		Running:       running,
+		KeepsLogs:     retainsLogs,
+		LogServices:   logServices,
+		VolumeHistory: history,
+
+		// Only a leader of 0.10 reads these.
+		LogStream: true, BackendChanges: true, ExposedReadiness: cfg.Listeners != nil,
 	}})
 }
 
@@ -382,10 +379,6 @@ func (s *session) handle(ctx context.Context, m *protocol.ToAgent) error {
 		s.heartbeatDue.Send()
 	case m.StatusAck != nil:
 		s.a.reporter.ack(m.StatusAck.Seq)
-	case m.LogRequest != nil:
-		s.logs.start(ctx, s.a, s.send, *m.LogRequest)
-	case m.LogCancel != nil:
-		s.logs.cancel(m.LogCancel.ID)
 	case m.Stream != nil && m.StreamLasts:
 		s.a.lastingStreams.open(s.a.worker.ctx, s.a, s.leader, m.Stream.ID)
 	case m.Stream != nil:

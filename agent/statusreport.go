@@ -160,7 +160,7 @@ func (r *statusReporter) takeUnsent() []protocol.TaskStatus {
 }
 
 // run sends batches in one session until ctx ends or send fails.
-func (r *statusReporter) run(ctx context.Context, send sendFunc) error {
+func (r *statusReporter) run(ctx context.Context, send func(protocol.FromAgent) error) error {
 	var seq uint64
 	for {
 		if unsent, _ := r.pending(); unsent == 0 {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
@@ -14,64 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-const (
-	// maxSessionLine is the length after which a line is split in a session, so that heartbeats can come in between.
-	maxSessionLine = 64 << 10
-	// maxExactTail is the longest tail for which lines are counted. A longer tail counts the engine's entries.
-	maxExactTail = 100_000
-)
-
-// sendFunc sends a message to the leader of a session.
-type sendFunc func(protocol.FromAgent) error
-
-// logRequests are the running log requests of one session. Only older leaders ask for logs in the session; newer
-// ones use a stream (package tasklog).
-type logRequests struct {
-	wg      sync.WaitGroup
-	mu      sync.Mutex
-	running map[string]context.CancelFunc // guarded by mu; by request id
-}
-
-func newLogRequests() *logRequests { return &logRequests{running: map[string]context.CancelFunc{}} }
-
-// wait waits until all requests have ended. Their context must have ended.
-func (l *logRequests) wait() { l.wg.Wait() }
-
-// start serves a request until it is complete or canceled, or ctx ends. It does not wait for that.
-func (l *logRequests) start(ctx context.Context, a *Agent, send sendFunc, req protocol.LogRequest) {
-	ctx, cancel := context.WithCancel(ctx)
-	l.mu.Lock()
-	l.running[req.ID] = cancel
-	l.mu.Unlock()
-	l.wg.Go(func() {
-		defer l.cancel(req.ID)
-		end := protocol.LogEnd{ID: req.ID}
-		err := a.readLog(ctx, req, func(m protocol.LogMessage) error {
-			for piece := range slices.Chunk(m.Data, maxSessionLine) {
-				m.ID, m.Data = req.ID, piece
-				if err := send(protocol.FromAgent{LogChunk: &m}); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			end.Err = err.Error()
-		}
-		if ctx.Err() == nil {
-			_ = send(protocol.FromAgent{LogEnd: &end})
-		}
-	})
-}
-
-func (l *logRequests) cancel(id string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if cancel := l.running[id]; cancel != nil {
-		cancel()
-		delete(l.running, id)
-	}
-}
+// maxExactTail is the longest tail for which lines are counted. A longer tail counts the engine's entries.
+const maxExactTail = 100_000
 
 // readLog reads the log of a task line by line. A request that follows the log waits until the task was started.
 func (a *Agent) readLog(ctx context.Context, req protocol.LogRequest, each func(protocol.LogMessage) error) error {

@@ -2,9 +2,6 @@ package cluster
 
 import "time"
 
-// FeatureLastBackup is the feature level that managers need to store the last backup.
-var FeatureLastBackup = Feature{Level: 3, Name: "recording the last backup"}
-
 // Backup describes a full backup, one with images and volumes, that has completed. The zero Backup means none.
 type Backup struct {
 	// Taken is when it began, by the leader's clock.

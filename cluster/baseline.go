@@ -6,16 +6,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// FeatureBaselines is needed of managers that store baselines, and the services that a release deploys.
-var FeatureBaselines = Feature{Level: 5, Name: "the baseline of a service"}
-
-// FeatureDomainStatus is needed of managers that store the status of domains in baselines and a [DomainCheck], and of
-// nodes that compare it.
-var FeatureDomainStatus = Feature{Level: 6, Name: "comparing an update's domains with the last good version"}
-
-// FeatureSlowStart is needed of managers that store [Baseline.SlowStart].
-var FeatureSlowStart = Feature{Level: 8, Name: "recording a slow start"}
-
 // Baseline records the ports on which the last good version of a service listened, and how its domains responded. In an
 // update, a new task must match it to count as ready. It has the ID of its service, but is a separate object, so that
 // an observation does not change the service's version. The baselines of earlier versions, which rollbacks need, have

@@ -74,5 +74,3 @@ func (f cronField) value(text string) int {
 	}
 	return f.low + slices.Index(f.names, strings.ToLower(text))
 }
-
-func hasLongStep(expression string) bool { return WithoutLongSteps(expression) != expression }

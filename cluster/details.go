@@ -6,16 +6,6 @@ import "time"
 // machine-readable form. They may be missing, so programs read them through package statuscode, which then falls back
 // to the message.
 
-// FeatureDetails is needed of managers that store [StatusDetails], [UpdateDetails] and [Task.Retry].
-var FeatureDetails = Feature{Level: 3, Name: "the details of a status"}
-
-// FeatureListensUnhealthy is needed of nodes that report [StatusDetails.ListensUnhealthy], and managers that store it.
-var FeatureListensUnhealthy = Feature{Level: 6, Name: "reporting that an unhealthy task listens"}
-
-// StoresDetails reports whether [FeatureDetails] may be used. Nobody asks for details, so they never raise the
-// cluster's level. Once the cluster has the level, no older manager can lead it and leave details outdated.
-func (s *Snapshot) StoresDetails() bool { return s.FeatureLevel() >= FeatureDetails.Level }
-
 // Cause says why a task waits, runs or has ended, as far as a decision depends on that. The values are stored.
 type Cause string
 
@@ -63,9 +53,6 @@ const (
 	ErrorRateAlone    ErrorRate = "alone"    // they are above it, but may warm up, or there is no comparison
 	ErrorRateWorse    ErrorRate = "worse"    // they exceed the old ones by more than the limit
 )
-
-// FeatureDeferredRollback is needed of managers that store [UpdateDetails.RollbackDue].
-var FeatureDeferredRollback = Feature{Level: 6, Name: "a rollback that waits for a migration"}
 
 // UpdateDetails belong to the status of one update of a service. They are immutable.
 type UpdateDetails struct {

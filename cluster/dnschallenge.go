@@ -1,8 +1,5 @@
 package cluster
 
-// FeatureDNSChallenge is the setting --acme-dns, which an older leader would ignore.
-var FeatureDNSChallenge = Feature{8, "the DNS challenge"}
-
 // DNSChallenge is the state of a [Certificate] at the DNS provider. It outlasts an order.
 type DNSChallenge struct {
 	// Values may be in the name's TXT record. Each is stored before it is added, and until it has been removed.

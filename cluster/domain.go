@@ -8,9 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// FeatureDomains is needed to give a service a domain, and to store certificates.
-var FeatureDomains = Feature{2, "a domain"}
-
 // LabelDomain is a label of a service. It lists its domains as NAME[/PATH][:PORT].
 const LabelDomain = "miniswarm.domain"
 

@@ -9,9 +9,6 @@ import (
 // Domain rules are the options that the reverse proxy applies to all domains of a service: basic auth, an IP allowlist,
 // redirects, a custom error page, compression, the HTTP access log, response headers and prefix stripping.
 
-// FeatureDomainRules is needed of the managers to give a domain a rule. An older leader would ignore the rule.
-var FeatureDomainRules = Feature{3, "a rule for a domain"}
-
 // The labels of a service that hold the rules for all its domains.
 const (
 	LabelDomainPassword = "miniswarm.domain.password"
@@ -57,20 +54,6 @@ func setsHeader(labels map[string]string) bool {
 		}
 	}
 	return false
-}
-
-// ProxyFeatures returns what a service with these labels needs of every node's proxy. An older proxy would ignore it.
-func ProxyFeatures(labels map[string]string) (features []Feature) {
-	if strings.Contains(labels[LabelDomain]+labels[LabelDomainRedirect], "*") {
-		features = append(features, Feature{8, "a wildcard domain"})
-	}
-	if isOn(labels[LabelDomainStripPrefix]) {
-		features = append(features, Feature{8, "prefix stripping"})
-	}
-	if setsHeader(labels) {
-		features = append(features, Feature{8, "a response header"})
-	}
-	return features
 }
 
 // HasDomainRules reports whether a service with these labels has a domain, and a rule for it.

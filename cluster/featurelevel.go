@@ -11,8 +11,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// Feature levels make it safe to run mixed versions during an upgrade. They also decide when a downgrade is no longer
-// possible: a manager below the cluster's level cannot read the Raft log.
+// Feature levels make it safe to run two neighboring releases during an upgrade. They also decide when a downgrade is no
+// longer possible: a manager below the cluster's level cannot read the Raft log. A node's level is all that says what it
+// can do. Each release raises [MinFeatureLevel], and deletes the features up to it.
 
 // FeatureLevel says what a version of miniswarm can store and run. Each level includes the ones below it.
 //
@@ -22,8 +23,10 @@ import (
 type FeatureLevel int
 
 const (
-	// BaseFeatureLevel is the level of a node that reports none, and of a cluster that has used nothing newer.
+	// BaseFeatureLevel is the level of a node or cluster for which none is stored.
 	BaseFeatureLevel FeatureLevel = 1
+	// MinFeatureLevel is the level of the previous release, the oldest that can run beside this one.
+	MinFeatureLevel FeatureLevel = 9
 	// CurrentFeatureLevel is the level of this version. It rises once in a release that adds a [Feature].
 	CurrentFeatureLevel FeatureLevel = 10
 )
@@ -50,6 +53,9 @@ type Feature struct {
 	Name string
 }
 
+// FeatureAnything is what every change of the cluster and every new task needs.
+var FeatureAnything = Feature{MinFeatureLevel, "this cluster"}
+
 // Or returns the feature with the higher level.
 func (f Feature) Or(other Feature) Feature {
 	if other.Level > f.Level {
@@ -58,87 +64,24 @@ func (f Feature) Or(other Feature) Feature {
 	return f
 }
 
-// specParts are the parts of a service's spec that its tasks have, too. endpoint may be nil.
-type specParts struct {
-	labels   map[string]string
-	task     *swarm.TaskSpec
-	endpoint *swarm.EndpointSpec
-}
-
-func (p specParts) containerLabel(name string) string {
-	if p.task.ContainerSpec == nil {
-		return ""
+// featureOfTasks returns the newest feature that an older node would accept without complaint, and then get wrong. The
+// scheduler calls it for every group of tasks, so it must be cheap.
+func featureOfTasks(t *swarm.TaskSpec) Feature {
+	switch c := t.ContainerSpec; {
+	case c == nil:
+	case strings.HasPrefix(c.Labels[LabelGPUs], longGPUs):
+		return FeatureGPURequests
+	case c.Labels[LabelDomainname] != "":
+		return FeatureDomainname
 	}
-	return p.task.ContainerSpec.Labels[name]
-}
-
-// specFeatures lists what a spec can ask for that an older node would store without complaint, and then get wrong. The
-// scheduler calls each entry's used function for every group of tasks, so it must be cheap.
-var specFeatures = []struct {
-	Feature
-	used func(specParts) bool
-}{
-	{Feature{2, "a port with a host address"}, func(p specParts) bool { return hasHostAddress(p.endpoint) }},
-	{
-		Feature{2, "a schedule with a step beyond its range"},
-		func(p specParts) bool { return hasLongStep(p.labels[LabelSchedule]) },
-	},
-	{FeatureDomains, func(p specParts) bool { return HasDomain(p.labels) }},
-	{FeatureDiscover, func(p specParts) bool { return OnlyDiscovers(p.task.ContainerSpec) }},
-	{FeatureHostPID, func(p specParts) bool { return HasHostPID(p.task.ContainerSpec) }},
-	{FeatureGPURequests, func(p specParts) bool { return strings.HasPrefix(p.containerLabel(LabelGPUs), longGPUs) }},
-	{FeatureDomainname, func(p specParts) bool { return p.containerLabel(LabelDomainname) != "" }},
-	{FeatureNodeNetworks, func(p specParts) bool { return HasNodeNetworks(p.task.ContainerSpec) }},
-	{FeatureImages, func(p specParts) bool { return len(KeptImages(p.task)) > 0 }},
-	{FeatureProjectMounts, func(p specParts) bool {
-		return p.task.ContainerSpec != nil && slices.ContainsFunc(p.task.ContainerSpec.Mounts, IsProjectMount)
-	}},
-}
-
-func (p specParts) feature() (newest Feature) {
-	for _, f := range specFeatures {
-		if f.used(p) {
-			newest = newest.Or(f.Feature)
-		}
-	}
-	return newest
+	return Feature{}
 }
 
 // FeatureOf returns the newest feature that a service's spec uses.
-func FeatureOf(spec *swarm.ServiceSpec) Feature {
-	f := specParts{spec.Labels, &spec.TaskTemplate, spec.EndpointSpec}.feature()
-	if HasDomainRules(spec.Labels) { // the replicas can run on older nodes
-		f = f.Or(FeatureDomainRules)
-	}
-	for _, ofProxy := range ProxyFeatures(spec.Labels) {
-		f = f.Or(ofProxy)
-	}
-	if spec.Labels[LabelPlacementGroup] != "" {
-		f = f.Or(FeaturePlacementGroups)
-	}
-	if spec.Labels[LabelHostData] != "" {
-		f = f.Or(FeatureAllData)
-	}
-	if spec.Labels[LabelStore] != "" {
-		f = f.Or(featureStoreLabel)
-	}
-	if asksForAutoscaling(spec.Labels) {
-		return f.Or(FeatureAutoscale)
-	}
-	return f
-}
+func FeatureOf(spec *swarm.ServiceSpec) Feature { return featureOfTasks(&spec.TaskTemplate) }
 
 // Feature returns the newest feature that the task needs of its node.
-func (t *Task) Feature() Feature {
-	p := specParts{labels: t.ServiceAnnotations.Labels, task: &t.Spec}
-	if t.Endpoint != nil {
-		p.endpoint = &t.Endpoint.Spec
-	}
-	if t.OneOff != nil {
-		return FeatureOneOff.Or(p.feature())
-	}
-	return p.feature()
-}
+func (t *Task) Feature() Feature { return featureOfTasks(&t.Spec) }
 
 // labelFeatureLevel is an engine label. A node's level cannot be a field of its own: managers of the base level must
 // store it, too. The label is replaced with the whole description, so it goes when a node is downgraded.
@@ -148,6 +91,12 @@ const labelFeatureLevel = "miniswarm.feature-level"
 func (n *Node) FeatureLevel() FeatureLevel {
 	level, _ := strconv.Atoi(n.Description.Engine.Labels[labelFeatureLevel]) // 0 without the label
 	return max(FeatureLevel(level), BaseFeatureLevel)
+}
+
+// TooOld reports whether the node has last run a release before the previous one. It keeps its containers, but gets no
+// new tasks or requests. The release of a node that has never described its engine is unknown.
+func (n *Node) TooOld() bool {
+	return n.Description.Engine.EngineVersion != "" && n.FeatureLevel() < MinFeatureLevel
 }
 
 // WithFeatureLevel returns the description of a node that has this level. The base level adds nothing to a description.
@@ -191,10 +140,22 @@ func (s *Snapshot) CheckFeature(f Feature) error {
 	if f.Level <= s.FeatureLevel() {
 		return nil
 	}
+	return s.checkManagers(f, func(n *Node) bool { return n.FeatureLevel() < f.Level })
+}
+
+// CheckMinFeatureLevel returns a [*FeatureLevelError] if a manager is too old for any change other than one of nodes.
+func (s *Snapshot) CheckMinFeatureLevel() error {
+	if s.FeatureLevel() >= MinFeatureLevel {
+		return nil
+	}
+	return s.checkManagers(FeatureAnything, (*Node).TooOld)
+}
+
+func (s *Snapshot) checkManagers(f Feature, lacks func(*Node) bool) error {
 	var old []string
 	for n := range s.Nodes() {
 		manager := n.Spec.Role == swarm.NodeRoleManager || n.Role == swarm.NodeRoleManager || n.RaftID != 0
-		if manager && n.FeatureLevel() < f.Level {
+		if manager && lacks(n) {
 			old = append(old, cmp.Or(n.Description.Hostname, n.ID))
 		}
 	}

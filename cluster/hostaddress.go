@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -71,11 +70,4 @@ func CoversAddresses(a, b swarm.PortConfig) bool {
 func PortsOverlap(a, b swarm.PortConfig) bool {
 	return a.PublishedPort != 0 && a.PublishedPort == b.PublishedPort && Transport(a) == Transport(b) &&
 		(CoversAddresses(a, b) || CoversAddresses(b, a))
-}
-
-// hasHostAddress reports whether a port of a valid spec has a host address. e may be nil.
-func hasHostAddress(e *swarm.EndpointSpec) bool {
-	return e != nil && slices.ContainsFunc(e.Ports, func(p swarm.PortConfig) bool {
-		return strings.Contains(string(p.Protocol), hostAddressMark)
-	})
 }

@@ -1,8 +1,5 @@
 package cluster
 
-// FeatureAllData is needed to treat a stack's anonymous volumes, writable files and bind mounts as volumes.
-var FeatureAllData = Feature{Level: 7, Name: "protecting data outside named volumes"}
-
 // LabelHostData is a label of a service in a stack. It lists, as JSON, the [HostData] that the service mounts.
 // "stack deploy" writes it. As a label, it changes without replacing a task.
 const LabelHostData = "io.miniswarm.host-data"

@@ -8,11 +8,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-func TestHostPIDNeedsANewNodeThatAllowsPrivileges(t *testing.T) {
+func TestHostPIDNeedsANodeThatAllowsPrivileges(t *testing.T) {
 	c := &swarm.ContainerSpec{Labels: map[string]string{cluster.LabelPID: "host"}}
-	task := &cluster.Task{Task: swarm.Task{Spec: swarm.TaskSpec{ContainerSpec: c}}, OneOff: &cluster.OneOff{}}
-	if !cluster.Needs(c).Privileged || task.Feature() != cluster.FeatureHostPID {
-		t.Errorf("the task needs %q and %v", cluster.Needs(c), task.Feature())
+	if !cluster.Needs(c).Privileged {
+		t.Errorf("the task needs %q", cluster.Needs(c))
 	}
 	if x, err := cluster.ParseExtras(c.Labels); err != nil || x.Privileged {
 		t.Errorf("the container gets %+v: %v", x, err)

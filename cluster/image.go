@@ -13,12 +13,6 @@ import (
 // managers.
 const ImageHost = "miniswarm.internal"
 
-// FeatureImages is needed of managers that store images, and of nodes that run them.
-var FeatureImages = Feature{Level: 2, Name: "an image that the cluster keeps"}
-
-// FeatureDeploymentImages is needed of managers that keep an image for a deployment after it has lost its name.
-var FeatureDeploymentImages = Feature{Level: 3, Name: "keeping an image for a deployment"}
-
 // FeatureRegistryDigests is needed of managers that store [Image.RegistryDigests].
 var FeatureRegistryDigests = Feature{Level: 10, Name: "recording the registry's digest of a pushed image"}
 

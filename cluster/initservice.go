@@ -5,6 +5,3 @@ package cluster
 // which does some setup and exits with 0. Such a task is not restarted. Unlike a restart policy, the label replaces no
 // task, and an older node errs on the side of restarting.
 const LabelMaybeInit = "io.miniswarm.maybe-init"
-
-// FeatureInitServices is needed of all managers before a deployment sets [LabelMaybeInit].
-var FeatureInitServices = Feature{Level: 6, Name: "an init service without a restart policy"}

@@ -5,9 +5,6 @@ import (
 	"time"
 )
 
-// FeatureAccess is needed of managers that enforce the permissions of keys and keep the audit log.
-var FeatureAccess = Feature{Level: 3, Name: "keys with restricted access"}
-
 // FeatureGrantKey is what [Grant.Key] needs.
 var FeatureGrantKey = Feature{Level: 10, Name: "a new deploy key or read-only key"}
 

@@ -344,9 +344,6 @@ type Config struct {
 	Replaced bool `json:",omitempty"`
 }
 
-// FeatureVersions is needed to store a replaced secret or config.
-var FeatureVersions = Feature{2, "new content for a secret or config"}
-
 // Kind implements Object.
 func (*Cluster) Kind() Kind { return KindCluster }
 

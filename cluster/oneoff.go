@@ -2,9 +2,6 @@ package cluster
 
 import "iter"
 
-// FeatureOneOff is needed of the managers that store a one-off task, and of the node that runs it.
-var FeatureOneOff = Feature{3, "a one-off task"}
-
 // OneOff marks a task that runs one command with the spec of a service, and is none of its replicas. It is immutable.
 //
 // The ServiceID of such a task is empty. So whatever counts, updates or routes the tasks of a service cannot find it,

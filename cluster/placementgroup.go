@@ -3,6 +3,3 @@ package cluster
 // LabelPlacementGroup is a label of a service in a stack. It names, as JSON, the service's placement group: the
 // services with which it shares a node. A deployment derives it from the Compose files.
 const LabelPlacementGroup = "io.miniswarm.placement-group"
-
-// FeaturePlacementGroups is needed of managers, because an older leader would split the groups.
-var FeaturePlacementGroups = Feature{Level: 6, Name: "a placement group"}

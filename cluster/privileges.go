@@ -28,9 +28,6 @@ const (
 	LabelPID = "io.miniswarm.pid"
 )
 
-// FeatureHostPID is needed of nodes that run a container with [LabelPID]. Older ones would ignore it.
-var FeatureHostPID = Feature{Level: 6, Name: "pid: host"}
-
 // HasHostPID reports whether a container shares its node's PID namespace. c may be nil.
 func HasHostPID(c *swarm.ContainerSpec) bool { return c != nil && c.Labels[LabelPID] == "host" }
 

@@ -10,9 +10,6 @@ import (
 // is one of three kinds: uploaded ("sent") files that the managers store like an image, a volume with a seed (its
 // initial files), or a volume backed by a host directory that the node creates.
 
-// FeatureProjectMounts is needed of a node that must prepare a mount for its engine.
-var FeatureProjectMounts = Feature{Level: 2, Name: "a mount of a project's file or folder"}
-
 // Labels of a volume in a mount. They tell the node what to do before the volume's first use.
 const (
 	// LabelSeed has the [Image.ID] of the files that a new volume begins with, or is empty. With this label, the node

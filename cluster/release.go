@@ -10,34 +10,6 @@ import (
 // as a writable volume. A deployment withholds an edit, that is, does not copy it, if it could damage the volume's
 // data.
 
-// FeatureReleases is needed of managers that keep the history of stacks.
-var FeatureReleases = Feature{Level: 2, Name: "the history of a stack"}
-
-// FeatureReleaseOrder is needed of managers that keep the order of a release.
-var FeatureReleaseOrder = Feature{Level: 3, Name: "the order of a release's services"}
-
-// FeatureOnFailure is needed of managers that remember which rollbacks were automatic.
-var FeatureOnFailure = Feature{Level: 3, Name: "reporting the rollback of a deployment"}
-
-// FeatureDomainCheck is needed of managers that store a release's expected HTTP statuses, and of nodes that probe
-// domains.
-var FeatureDomainCheck = Feature{Level: 4, Name: "judging a release by its domains"}
-
-// FeatureWithheldEdits is needed of managers that record withheld edits, and of nodes that check edits file by file.
-var FeatureWithheldEdits = Feature{Level: 6, Name: "recording the edits that a release withheld"}
-
-// FeatureRetriedMigration is needed of managers that store [Release.RetriedMigration].
-var FeatureRetriedMigration = Feature{Level: 6, Name: "recording the migration that a failed release retries"}
-
-// FeatureAssumedMigration is needed of managers that store [Release.AssumedMigration] and [Release.LongRunning].
-var FeatureAssumedMigration = Feature{Level: 6, Name: "recording that a migration may be a worker"}
-
-// FeatureExistingProblems is needed of managers that remember which services were failing before a release.
-var FeatureExistingProblems = Feature{Level: 6, Name: "recording the problems that a release found"}
-
-// FeatureNotes is needed of managers that remember which notes a deployment has printed.
-var FeatureNotes = Feature{Level: 6, Name: "remembering the notes of a deployment"}
-
 // Release is one deployment of a stack, with all that is needed to roll back to it.
 type Release struct {
 	ID string

@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -11,15 +10,6 @@ import (
 
 // LabelAutoscale is a label of a service. It enables autoscaling: "min=2,max=12,cpu=0.5".
 const LabelAutoscale = "miniswarm.autoscale"
-
-// FeatureAutoscale is needed of the managers only: an older leader would reset the number of replicas with every
-// deployment. Replicas may run on older workers, whose use is then unknown.
-var FeatureAutoscale = Feature{2, "autoscaling"}
-
-// asksForAutoscaling reports whether the label has a policy, and not a word such as "off".
-func asksForAutoscaling(labels map[string]string) bool {
-	return strings.Contains(labels[LabelAutoscale], "=")
-}
 
 // maxScalings is how many changes of the autoscaler a service keeps.
 const maxScalings = 10

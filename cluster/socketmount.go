@@ -17,9 +17,6 @@ const (
 	SocketDiscover = "discover"
 )
 
-// FeatureDiscover is needed of nodes that run a container with [SocketDiscover]. Older ones would give it the engine.
-var FeatureDiscover = Feature{Level: 3, Name: "the label miniswarm.socket=discover"}
-
 // OnlyDiscovers reports whether a container gets the socket for discovery in place of the daemon's. c may be nil.
 func OnlyDiscovers(c *swarm.ContainerSpec) bool { return c != nil && socketLabel(c) == SocketDiscover }
 

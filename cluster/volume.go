@@ -50,9 +50,6 @@ type OutdatedVolume struct {
 	Unrestored bool `json:",omitempty"`
 }
 
-// FeatureUnrestored keeps out older managers, which would treat an unrestored volume as moved and forget it.
-var FeatureUnrestored = Feature{Level: 5, Name: "recording a volume that was not restored"}
-
 // SpareCopy is a standby copy, on Node, of the volume on From.
 type SpareCopy struct {
 	Node, From string

@@ -54,6 +54,6 @@ func withErrorRateResult(snap *cluster.Snapshot, svc *cluster.Service, j errorra
 	}
 	status, details := *next.UpdateStatus, statuscode.UpdateOf(next)
 	status.Message, details.ErrorRate = cmp.Or(j.Message, status.Message), j.Result
-	statuscode.SetUpdate(snap, next, status, details)
+	statuscode.SetUpdate(next, status, details)
 	return next
 }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
@@ -72,8 +71,6 @@ func (m *Manager) joinRaft(ctx context.Context, nodeID string, req protocol.Join
 	case n.Spec.Role != swarm.NodeRoleManager:
 		return refuse(http.StatusForbidden, "your node ("+nodeID+") was demoted in the meantime; "+
 			"it will stop trying and continue as a worker automatically")
-	case !req.WireGuard && slices.ContainsFunc(slices.Collect(snap.Networks()), (*cluster.Network).Encrypted):
-		return refuse(http.StatusForbidden, dispatcher.ErrCannotEncrypt.Error()) // as leader it would spread no keys
 	}
 	if err := snap.CheckManager(snap.Node(nodeID), req.FeatureLevel); err != nil {
 		return refuse(http.StatusForbidden, err.Error())

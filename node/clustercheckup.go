@@ -103,7 +103,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.FailingOver(snap),
 		checkup.SetAside(snap, volumes),
 		checkup.UncheckedVolumes(volumes, slowVolumes),
-		checkup.NodesWithoutProxy(snap),
+		checkup.TooOld(snap),
 		checkup.Labels(snap),
 		checkup.Balancing(snap),
 		checkup.ReplicatedStores(snap),

@@ -77,6 +77,7 @@ func (nc *newCluster) clusterObject() (*cluster.Cluster, error) {
 		return nil, err
 	}
 	c := &cluster.Cluster{
+		FeatureLevel: cluster.CurrentFeatureLevel, PastLevel2: true,
 		RootCA:     root.PEM(),
 		RootCAKey:  keyPEM,
 		JoinTokens: tokens,

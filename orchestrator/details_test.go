@@ -9,8 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
-// checkDetails checks that the stored details say what the sentences say, and that a cluster below their level has
-// none. It notes in seen what it has met.
+// checkDetails checks that the stored details say what the sentences say. It notes in seen what it has met.
 func checkDetails(t *testing.T, snap *cluster.Snapshot, seen map[string]bool) {
 	t.Helper()
 	for task := range snap.Tasks() {
@@ -18,10 +17,10 @@ func checkDetails(t *testing.T, snap *cluster.Snapshot, seen map[string]bool) {
 		if task.Details != nil {
 			stored = task.Details.Cause
 		}
-		if snap.StoresDetails() && (task.NodeID == "" || !unassigned(task)) { // a global task's wait decides nothing
+		if task.NodeID == "" || !unassigned(task) { // a global task's wait decides nothing
 			want = statuscode.CauseOf(&cluster.Task{Task: task.Task})
 		}
-		if stored != want || !restarted(task) && task.Retry != (isRetry(task) && snap.StoresDetails()) {
+		if stored != want || !restarted(task) && task.Retry != isRetry(task) {
 			t.Fatalf("task %+v has the cause %q, want %q; Retry is %t", task.Status, stored, want, task.Retry)
 		}
 		seen[string(stored)], seen["retry"] = true, seen["retry"] || task.Retry
@@ -29,7 +28,7 @@ func checkDetails(t *testing.T, snap *cluster.Snapshot, seen map[string]bool) {
 	for s := range snap.Services() {
 		got, want := statuscode.UpdateOf(s), statuscode.UpdateIn(s.UpdateStatus)
 		want.StartedAt = got.StartedAt
-		if got != want || s.UpdateDetails != nil && !snap.StoresDetails() {
+		if got != want {
 			t.Fatalf("update %+v has the details %+v, want %+v", s.UpdateStatus, s.UpdateDetails, want)
 		}
 		if !got.StartedAt.IsZero() {

@@ -180,7 +180,7 @@ func (tx *draft) setStatus(t *cluster.Task, state swarm.TaskState, message, err 
 
 // setCause adds a cause to the status that the pass has given a task. It does nothing if the status stays as stored.
 func (tx *draft) setCause(t *cluster.Task, cause cluster.Cause) {
-	if cause == "" || !tx.snap.StoresDetails() {
+	if cause == "" {
 		return
 	}
 	details := &cluster.StatusDetails{Cause: cause}

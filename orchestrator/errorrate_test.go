@@ -30,7 +30,7 @@ func (s *visitedSim) release(settings string) (end swarm.UpdateStatus, took time
 	s.tallies = map[uint64][]usage.Tally{}
 	s.planner.Tallies = func(string) map[uint64][]usage.Tally { return s.tallies }
 	s.planner.Reset(s.state.Snapshot()) // as a leader does
-	s.runScript("node add n1 n2\n\nnode upgrade n1 n2\n\nnetwork add ingress ingress")
+	s.runScript("node add n1 n2\n\nnetwork add ingress ingress")
 	s.runScript("service web domain=a.test:80 " + settings)
 	s.visit(30)
 	s.runScript("service web image=app:2")
@@ -81,7 +81,7 @@ func (s *visitedSim) store(j errorrate.Evaluation) {
 	}
 	status := *next.UpdateStatus
 	status.Message = cmp.Or(j.Message, status.Message)
-	statuscode.SetUpdate(snap, next, status, cluster.UpdateDetails{ErrorRate: j.Result})
+	statuscode.SetUpdate(next, status, cluster.UpdateDetails{ErrorRate: j.Result})
 	s.commit(cluster.UpdateOf(next))
 }
 

@@ -40,7 +40,7 @@ func repeatFailedPull(tx *draft, sl *slot) {
 	t := tx.newTask(sl.service, sl.num)
 	t.Replaces, t.DesiredState, t.Retry, t.AttemptsSince = old.Replaces, old.DesiredState, old.Retry, old.AttemptsSince
 	if !slices.ContainsFunc(sl.tasks, (*cluster.Task).Running) {
-		tx.markRetry(t) // the slot is down, so no other one may stop, even while t waits for a node or an address
+		t.Retry = true // the slot is down, so no other one may stop, even while t waits for a node or an address
 	}
 	sl.tasks[i] = tx.shutdown(old)
 	sl.tasks = slices.Insert(sl.tasks, 0, t)

@@ -45,7 +45,7 @@ func RecoverUpdate(snap *cluster.Snapshot, s *cluster.Service, now time.Time) *c
 	}
 	status.State, status.CompletedAt = state, &now
 	status.Message = statuscode.Completed.Text(word) + "; it recovered after a pause"
-	statuscode.SetUpdate(snap, next, status, cluster.UpdateDetails{})
+	statuscode.SetUpdate(next, status, cluster.UpdateDetails{})
 	return next
 }
 
@@ -64,22 +64,13 @@ func reopened(s *cluster.Service) *cluster.Service {
 	return &next
 }
 
-// awaitedMigration returns the migration that a rollback of s must wait for, or "". The old version must not start on a
-// schema that is half changed.
-func awaitedMigration(snap *cluster.Snapshot, s *cluster.Service, now time.Time) string {
-	if !snap.StoresDetails() || snap.CheckFeature(cluster.FeatureDeferredRollback) != nil {
-		return ""
-	}
-	return outcome.RunningMigration(snap, s, now)
-}
-
 // rollBackIfDue rolls back an update that is paused only because of a migration, once that has exited.
 func rollBackIfDue(tx *draft, s *service) {
 	before := statuscode.UpdateOf(s.obj)
 	if !before.RollbackDue {
 		return
 	}
-	if awaitedMigration(tx.snap, s.obj, tx.now) != "" {
+	if outcome.RunningMigration(tx.snap, s.obj, tx.now) != "" {
 		tx.timers.set(timerKey{s.id, wholeService}, tx.now.Add(dependencyPoll))
 		return
 	}
@@ -87,14 +78,14 @@ func rollBackIfDue(tx *draft, s *service) {
 	failUpdate(tx.snap, c, true, before.Why, before.FailedTask, tx.now)
 	details := statuscode.UpdateOf(c)
 	details.BrokeDomain, details.ErrorRate = before.BrokeDomain, before.ErrorRate
-	statuscode.SetUpdate(tx.snap, c, *c.UpdateStatus, details)
+	statuscode.SetUpdate(c, *c.UpdateStatus, details)
 	tx.record(Decision{Kind: Update, ServiceID: s.id, Reason: c.UpdateStatus.Message})
 }
 
 // failUpdate takes the failure action on c, which is a copy of a service. Every failure goes through it.
 func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, failedTask string, now time.Time) {
 	rollBack = rollBack && c.PreviousSpec != nil
-	migration := awaitedMigration(snap, c, now)
+	migration := outcome.RunningMigration(snap, c, now)
 	status, details := *c.UpdateStatus, cluster.UpdateDetails{FailedTask: failedTask}
 	did, note := statuscode.Paused.Text("update"), ""
 	switch {
@@ -124,7 +115,7 @@ func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, 
 		status.State = swarm.UpdateStatePaused
 	}
 	status.Message = did + " " + why + note
-	statuscode.SetUpdate(snap, c, status, details)
+	statuscode.SetUpdate(c, status, details)
 }
 
 // RestorePreviousSpec exchanges the current and the previous spec of a service, which must have one. A rollback never

@@ -22,9 +22,6 @@ func TestARollbackWaitsForAMigrationOfItsStack(t *testing.T) {
 		{"Docker's stack", "blog", "shop", cluster.ReleaseRollingOut, swarm.UpdateStateRollbackCompleted},
 	} {
 		s := newSim(t)
-		c := *s.state.Snapshot().Cluster()
-		c.FeatureLevel = cluster.FeatureBaselines.Level // as after any deployment
-		s.commit(cluster.UpdateOf(&c))
 		s.commit(cluster.CreateOf(&cluster.Release{ID: "r", Stack: tc.released, Number: 1, State: tc.release}))
 		s.runScript("node add n1\n\nservice web\n\nservice migrate job=1/1")
 		s.setService("migrate", func(c *cluster.Service) { c.Spec.Labels = map[string]string{stacklabel.Key: tc.stackOfJob} })

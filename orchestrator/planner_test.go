@@ -90,7 +90,7 @@ func TestNext(t *testing.T) {
 
 func TestAReplacementWaitsWhileTheOldReplicaFinishesItsRequests(t *testing.T) {
 	s := newSim(t)
-	s.do("network add ingress ingress; node add n1; node upgrade n1; node add n2; node upgrade n2")
+	s.do("network add ingress ingress; node add n1; node add n2")
 	s.do("service web domain=a.test:80")
 	s.run(time.Second)
 	s.hung["web"] = true

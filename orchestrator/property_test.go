@@ -50,13 +50,6 @@ func newChaos(t testing.TB, seed uint64) *chaos {
 	return c
 }
 
-// upgrade lets tasks inherit addresses on the first nodes. Those that are added later are older.
-func (c *chaos) upgrade() {
-	if err := c.nodeCommand([]string{"upgrade", "n1", "n2", "n3", "n4"}); err != nil {
-		c.t.Fatal(err)
-	}
-}
-
 func pick[T any](r *rand.Rand, list ...T) T { return list[r.IntN(len(list))] }
 
 // act makes one random change.
@@ -594,9 +587,6 @@ func TestChaos(t *testing.T) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			c := newChaos(t, seed)
 			c.cut, c.moves = seed%2 == 1, seed%3 > 0
-			if seed%5 > 0 {
-				c.upgrade()
-			}
 			for range 150 {
 				c.act()
 				for range 1 + c.rand.IntN(3) {
@@ -659,9 +649,6 @@ func TestIncrementalPlanEqualsPlanFromScratch(t *testing.T) {
 			c.cut = seed%2 == 1
 			c.compare, c.moves = true, i < n && seed%3 > 0
 			c.loose = seed%4 > 1
-			if i < n && seed%5 > 0 {
-				c.upgrade()
-			}
 			for range 120 {
 				c.act()
 				c.pass()

@@ -141,10 +141,7 @@ func TestADrainWaitsForWhatAReplicaWritesWhenItStops(t *testing.T) {
 			if inGroup {
 				s.groupWithDB("true")
 			}
-			c := *s.state.Snapshot().Cluster()
-			c.FeatureLevel = cluster.FeatureAllData.Level
-			s.commit(cluster.UpdateOf(&c))
-			s.runScript("node upgrade n2\n\nhang db")
+			s.runScript("hang db")
 			s.runScript(strings.ReplaceAll(tc.before, ";", "\n\n"))
 			s.runScript("node drain n2\n\nrun 5s")
 			for task := range s.state.Snapshot().Tasks() {
@@ -195,7 +192,6 @@ func TestAReplicaFollowsItsGroup(t *testing.T) {
 func TestAReplicaWithAnUnwrittenVolumeIsNotRebalanced(t *testing.T) {
 	s, holder := simWithReplicaVolumes(t, "deployed", "")
 	s.reportWritten(holder, nil)
-	s.runScript("node upgrade n2") // an older one does not report writes
 
 	snap := s.state.Snapshot()
 	if moves := Rebalance(snap, s.now, []*cluster.Service{snap.Service("db")}).Moves; len(moves) != 0 {
@@ -247,7 +243,6 @@ func TestASingleReplicaWaitsForARebootBeforeItHasWritten(t *testing.T) {
 	for away, want := range map[time.Duration]string{rebootGrace - time.Second: "n2", rebootGrace + time.Second: "n1"} {
 		s, holder := simWithReplicaVolumes(t, "deployed", "true")
 		s.reportWritten(holder, nil)
-		s.runScript("node upgrade n2") // an older one does not report writes
 		s.beginReboot("n2")
 		s.run(away)
 		s.runScript("node up n2")

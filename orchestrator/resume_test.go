@@ -110,7 +110,7 @@ func TestPlacementGroupResumesAsAWhole(t *testing.T) {
 func TestAttachedOneOffWaitsAMinuteForItsNode(t *testing.T) {
 	for silence, want := range map[string]swarm.TaskState{"59s": swarm.TaskStateRunning, "61s": swarm.TaskStateOrphaned} {
 		s := newSim(t)
-		s.runScript("node add n1\n\nnode upgrade n1\n\nservice db\n\noneoff dump db attached\n\nrun 1s")
+		s.runScript("node add n1\n\nservice db\n\noneoff dump db attached\n\nrun 1s")
 		s.commit(oneoff.Start(s.state.Snapshot().Task("dump")))
 		s.runScript("run 1s\n\nnode down n1\n\nrun " + silence + "\n\nnode back n1\n\nrun 1s")
 		if got := s.state.Snapshot().Task("dump").Status.State; got != want {

@@ -34,15 +34,7 @@ func isRetry(t *cluster.Task) bool {
 	if restarted(t) {
 		return false
 	}
-	return t.Retry || !t.AttemptsSince.IsZero()
-}
-
-// markRetry makes a new task a retry. If the cluster's feature level does not allow the field Retry yet, AttemptsSince
-// serves as the mark: no other task of an update has one.
-func (tx *draft) markRetry(t *cluster.Task) {
-	if t.Retry = tx.snap.StoresDetails(); !t.Retry {
-		t.AttemptsSince = tx.now
-	}
+	return t.Retry || !t.AttemptsSince.IsZero() // Stored by 0.10: below level 3, that time was the mark
 }
 
 // followsFailure reports whether t restarts a task that ended by itself. old is the task that t replaces. It is nil if
@@ -131,7 +123,7 @@ func retryAfterPartialCommit(tx *draft, s *service, t *cluster.Task, stored []*c
 	newestFirst(stored)
 	if last := tx.planned(stored[0]); last != nil && last.DesiredState == swarm.TaskStateShutdown {
 		t.Replaces = cmp.Or(t.Replaces, last.ID)
-		tx.markRetry(t)
+		t.Retry = true
 		s.retries[t.Slot] = retry{}
 	}
 }

@@ -32,8 +32,6 @@ type placer struct {
 	lackMemory map[*service]struct{}
 	// retried is set when the pass tries again to schedule tasks that were pending.
 	retried bool
-	// managersCompare caches the result of managersCompareAddresses.
-	managersCompare *bool
 }
 
 // schedule schedules the groups of the draft, that of the oldest service first.

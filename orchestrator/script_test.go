@@ -283,10 +283,6 @@ func (s *sim) nodeCommand(args []string) error {
 			s.comeBack(id)
 		case "drain", "pause", "active":
 			s.editNode(id, func(n *cluster.Node) { n.Spec.Availability = swarm.NodeAvailability(args[0]) })
-		case "upgrade": // from now on the node reports its volumes
-			s.editNode(id, func(n *cluster.Node) {
-				n.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
-			})
 		case "promote", "demote":
 			roles := map[string]swarm.NodeRole{"promote": swarm.NodeRoleManager, "demote": swarm.NodeRoleWorker}
 			s.editNode(id, func(n *cluster.Node) { n.Spec.Role = roles[args[0]] })

@@ -372,6 +372,7 @@ func (s *sim) addNode(id string, edit ...func(*cluster.Node)) {
 	n.Status.State = swarm.NodeStateReady
 	n.Description.Hostname = id
 	n.Description.Resources = swarm.Resources{NanoCPUs: 64e9, MemoryBytes: 64 << 30}
+	n.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
 	for _, f := range edit {
 		f(n)
 	}

@@ -114,7 +114,6 @@ func newDataWorld(t *testing.T, seed uint64, played map[string]int) *dataWorld {
 	w.commit(cluster.UpdateOf(&c), cluster.CreateOf(&cluster.Release{ID: "release", Stack: "shop"}))
 	for n := range w.state.Snapshot().Nodes() {
 		w.machines = append(w.machines, &machine{hostname: n.ID, node: n.ID, writes: map[string]int{}})
-		w.do("node upgrade %s", n.ID)
 	}
 	w.do("history %d", pick(w.rand, 0, 1, 5))
 	w.setService("db", func(s *cluster.Service) {

@@ -16,10 +16,6 @@ import (
 // A task that is held back (desired state READY) gets the address earlier, because its container is created with it. If
 // it must start although the other task may still run, release (restart.go) substitutes a task with new addresses.
 
-// featureSlotAddress is needed on every manager, because an older leader releases a task without comparing addresses,
-// and on the task's node, because an older agent does not announce that an address has moved.
-var featureSlotAddress = cluster.Feature{Level: 5, Name: "an inherited address"}
-
 // addressOn returns the task's address on a network, "" if it has none.
 func addressOn(t *cluster.Task, networkID string) string {
 	for _, a := range t.NetworksAttachments {
@@ -90,8 +86,6 @@ func (pc *placer) addressSource(s *service, t *cluster.Task, n *node, nets []*ne
 	switch {
 	case old == nil, old.DesiredState == swarm.TaskStateRemove:
 		return nil
-	case n.obj.FeatureLevel() < featureSlotAddress.Level, !pc.managersCompareAddresses():
-		return nil
 	case pc.tx.knownStopped(old) && !addressInUse(pc.tx, s, old):
 		return old
 	case !pc.tx.mayBeRunning(old):
@@ -100,14 +94,6 @@ func (pc *placer) addressSource(s *service, t *cluster.Task, n *node, nets []*ne
 		return old
 	}
 	return nil
-}
-
-// managersCompareAddresses reports whether all managers have featureSlotAddress. It reads the nodes once in a pass.
-func (pc *placer) managersCompareAddresses() bool {
-	if pc.managersCompare == nil {
-		pc.managersCompare = new(pc.tx.snap.CheckFeature(featureSlotAddress) == nil)
-	}
-	return *pc.managersCompare
 }
 
 // awaitedNodeOf reports whether t was pending until n, the node of the task that it restarts, came back. After a
@@ -147,7 +133,7 @@ func AddressKeeper(snap *cluster.Snapshot, svc *cluster.Service) *cluster.Task {
 	tasks := slices.DeleteFunc(slices.Collect(snap.TasksOfService(svc.ID)), func(t *cluster.Task) bool {
 		return len(t.NetworksAttachments) == 0 || t.DesiredState == swarm.TaskStateRemove
 	})
-	if len(tasks) == 0 || snap.CheckFeature(featureSlotAddress) != nil {
+	if len(tasks) == 0 {
 		return nil
 	}
 	newestFirst(tasks)
@@ -156,7 +142,7 @@ func AddressKeeper(snap *cluster.Snapshot, svc *cluster.Service) *cluster.Task {
 	if i := slices.IndexFunc(tasks, released); i > 0 {
 		keeper = tasks[i] // its replacement is held back
 	}
-	if n := snap.Node(keeper.NodeID); n == nil || n.FeatureLevel() < featureSlotAddress.Level {
+	if snap.Node(keeper.NodeID) == nil {
 		return nil
 	}
 	return keeper

@@ -133,7 +133,7 @@ func startWorkers(tx *draft, s *service, retries openRetries, free int) {
 	for _, num := range due {
 		t := updateSlot(tx, s, num)
 		if t != nil {
-			tx.markRetry(t)
+			t.Retry = true
 		}
 	}
 	free -= len(due)

@@ -75,7 +75,7 @@ func completeUpdate(tx *draft, s *service) {
 	} else {
 		details.ErrorRate = "" // the default limit reports only failures, or the limit was taken away
 	}
-	statuscode.SetUpdate(tx.snap, tx.editService(s), status, details)
+	statuscode.SetUpdate(tx.editService(s), status, details)
 	tx.record(Decision{Kind: Update, ServiceID: s.id, Reason: status.Message})
 }
 

@@ -204,7 +204,7 @@ func (k *keeper) advanceMove(name, to string) {
 	k.do("volume moved %s", name)
 	if k.down[v.Transfer.From] && k.rand.IntN(2) == 0 && !k.needed(v.Transfer.From) {
 		k.nodes++
-		k.do("node rm %s; node add n%d; node upgrade n%[2]d", v.Transfer.From, k.nodes)
+		k.do("node rm %s; node add n%d", v.Transfer.From, k.nodes)
 	}
 }
 
@@ -228,7 +228,7 @@ func TestNoTaskStartsWithoutItsData(t *testing.T) {
 			k := &keeper{newChaos(t, seed), make(map[string]string), make(map[string]bool)}
 			k.cut, k.compare, k.loose = seed%2 == 1, true, true
 			k.check = func() { k.invariants(); k.checkData() }
-			k.do("node upgrade n1 n2 n3 n4; finish work:1")
+			k.do("finish work:1")
 			for range 200 {
 				k.act()
 				for range 1 + k.rand.IntN(3) {

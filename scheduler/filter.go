@@ -113,8 +113,8 @@ var filters = [...]filter{
 		passes:  func(_ *rules, n *cluster.Node) bool { return cluster.Allowed(n).GPUs },
 	}, {
 		id: FilterFeatureLevel, name: "feature-level", text: statuscode.TooOld, detail: featureLevelDetail,
-		applies: func(d *requirements) bool { return d.feature.Level != 0 },
-		passes:  func(r *rules, n *cluster.Node) bool { return n.FeatureLevel() >= r.feature.Level },
+		applies: func(*requirements) bool { return true },
+		passes:  func(r *rules, n *cluster.Node) bool { return !n.TooOld() && n.FeatureLevel() >= r.feature.Level },
 	},
 
 	{

@@ -8,6 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
@@ -17,8 +18,9 @@ import (
 func (d *requirements) filterResults(nd *node) []FilterResult {
 	var results []FilterResult
 	for _, f := range filters {
-		if f.applies(d) {
-			passed := !f.id.excludes(d, nd)
+		// That a node runs a recent release goes without saying.
+		passed := !f.id.excludes(d, nd)
+		if isUsual := f.id == FilterFeatureLevel && passed && d.feature.Level == 0; f.applies(d) && !isUsual {
 			results = append(results, FilterResult{f.id, passed, f.detail(d, nd, passed)})
 		}
 	}
@@ -154,11 +156,12 @@ func allowanceDetail(what, word string) func(*requirements, *node, bool) string 
 }
 
 func featureLevelDetail(d *requirements, nd *node, passed bool) string {
+	f := d.feature.Or(cluster.FeatureAnything)
 	if passed {
-		return "its miniswarm supports " + d.feature.Name
+		return "its miniswarm supports " + f.Name
 	}
 	return fmt.Sprintf("runs %s, and %s needs %s; upgrade miniswarm on this node",
-		nd.obj.FeatureLevel().Version(), d.feature.Name, d.feature.Level.MinVersion())
+		nd.obj.FeatureLevel().Version(), f.Name, f.Level.MinVersion())
 }
 
 func hostPortDetail(d *requirements, nd *node, passed bool) string {

@@ -147,6 +147,7 @@ func (s *scenario) node(id string) *cluster.Node {
 	n.NoDataPlane = s.r.IntN(4) == 0
 	n.Description.Engine.Labels = map[string]string{"disk": pick(s.r, "ssd", "hdd")}
 	n.Description.Engine.EngineVersion = "28"
+	n.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
 	n.Description.Engine.Plugins = pick(s.r, nil, []swarm.PluginDescription{{Type: "Log", Name: "json-file"}},
 		[]swarm.PluginDescription{{Type: "Log", Name: "json-file"}, {Type: "Log", Name: "fluentd"}})
 	n.Description.Platform = pick(s.r, swarm.Platform{OS: "linux", Architecture: "x86_64"},

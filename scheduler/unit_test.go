@@ -275,6 +275,7 @@ func TestPlugins(t *testing.T) {
 	} {
 		n := newNode("a")
 		n.Description.Engine.EngineVersion, n.Description.Engine.Plugins = tt.version, tt.plugins
+		n.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
 		a := New()
 		a.SetNode(n)
 		if _, why := a.Check(task, "a", t0); (why == "") != tt.fits {

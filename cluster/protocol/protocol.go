@@ -66,8 +66,6 @@ type FromAgent struct {
 	Heartbeat *Heartbeat   `json:",omitempty"`
 	Status    *Status      `json:",omitempty"`
 	MeshAck   *MeshAck     `json:",omitempty"`
-	LogChunk  *LogMessage  `json:",omitempty"`
-	LogEnd    *LogEnd      `json:",omitempty"`
 	Usage     *Usage       `json:",omitempty"`
 	Proxy     *ProxyStatus `json:",omitempty"`
 	Busy      *Busy        `json:",omitempty"`
@@ -94,8 +92,6 @@ type ToAgent struct {
 	Assignments *Assignments   `json:",omitempty"`
 	Mesh        *Mesh          `json:",omitempty"`
 	StatusAck   *StatusAck     `json:",omitempty"`
-	LogRequest  *LogRequest    `json:",omitempty"`
-	LogCancel   *LogCancel     `json:",omitempty"`
 	Stream      *StreamRequest `json:",omitempty"`
 	Managers    []ManagerAddr  `json:",omitempty"`
 	Leave       *LeaveRequired `json:",omitempty"`
@@ -136,20 +132,14 @@ type Hello struct {
 	Epoch uint64 `json:",omitempty"`
 	// Instance identifies this run of the daemon, so that the leader notices a duplicate node.
 	Instance string `json:",omitempty"`
-	// LogStream says that the agent serves the logs of tasks on streams, so that they need not pass the session.
-	LogStream bool `json:",omitempty"`
 	// KeepsLogs says that the agent understands [LogKeeping] and LogRequest.Kept. LogServices has the ids of the
 	// services of which it has logs or tasks.
 	KeepsLogs   bool     `json:",omitempty"`
 	LogServices []string `json:",omitempty"`
-	// BackendChanges says that the agent understands Mesh.Backends. Other agents are sent whole services.
-	BackendChanges bool `json:",omitempty"`
 	// Proxy says that the agent runs a proxy if there are domains. Other agents are sent no [Sites].
 	Proxy bool `json:",omitempty"`
 	// Readiness says that the agent checks Assignments.Readiness, and responds at [PathReadiness].
 	Readiness bool `json:",omitempty"`
-	// ExposedReadiness is set if it also knows [Expectation.Exposed] and [Readiness.Rollback].
-	ExposedReadiness bool `json:",omitempty"`
 	// MeshDigest is the Mesh.Digest of the table that the agent has from its last session, 0 if there is none.
 	MeshDigest uint64 `json:",omitempty"`
 	// Running has the ids of the tasks whose containers run and were not told to stop. If the node was Down, those that
@@ -157,6 +147,10 @@ type Hello struct {
 	Running []string `json:",omitempty"`
 	// VolumeHistory is what the machine has stored, nil while the node cannot tell.
 	VolumeHistory *VolumeHistory `json:",omitempty"`
+
+	// A leader of 0.10 takes an agent without these for an older one. Nothing else reads them, so they go with the next
+	// rise of [cluster.MinFeatureLevel].
+	LogStream, BackendChanges, ExposedReadiness bool `json:",omitempty"`
 }
 
 // Heartbeat shows that the agent is running.
@@ -278,7 +272,7 @@ type Assignments struct {
 
 // LogRequest asks an agent for the logs of one of its tasks.
 type LogRequest struct {
-	ID     string // identifies the request in LogMessage, LogEnd and LogCancel
+	ID     string // identifies the request in LogMessage
 	TaskID string
 	Stdout bool
 	Stderr bool
@@ -311,9 +305,6 @@ type LogEnd struct {
 	ID  string
 	Err string `json:",omitempty"`
 }
-
-// LogCancel stops a log request.
-type LogCancel struct{ ID string }
 
 // AttachRequest asks the leader for an address on a network, for a container on the caller's node that belongs to no
 // service. The caller's id comes from its certificate.

@@ -9,12 +9,8 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
-	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
-	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -62,16 +58,6 @@ func updateSettings(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	wasLocked := sw.Spec.EncryptionConfig.AutoLockManagers
 	if err := applySettings(c, &sw.ClusterInfo); err != nil {
 		return err
-	}
-	if c.IsSet(settings.ACMEDNS.Name) && settings.ACMEDNS.Text(sw.Spec.Labels) != "" {
-		// An older leader would store the label unchecked, and ignore it.
-		leader, err := daemonclient.Check(c.Context, cl, api.CheckRequest{})
-		if err != nil && !apierror.NoSuchRoute.Caused(err) {
-			return cmdenv.WithAdvice(err, c)
-		}
-		if leader.FeatureLevel < cluster.FeatureDNSChallenge.Level {
-			return &cluster.FeatureLevelError{Feature: cluster.FeatureDNSChallenge, Nodes: []string{"the managers"}}
-		}
 	}
 	if c.IsSet("external-ca") {
 		if sw.Spec.CAConfig.ExternalCAs, err = parseExternalCAs(c, sw.TLSInfo.TrustRoot); err != nil {

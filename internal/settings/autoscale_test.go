@@ -72,9 +72,6 @@ func FuzzScalingPolicy(f *testing.F) {
 		if again, err := ParseScalingPolicy(p.String()); err != nil || again != p {
 			t.Errorf("%q is %v, and then %v, %v", text, p, again, err)
 		}
-		if gated := cluster.FeatureOf(scaledSpec(text, 1)) == cluster.FeatureAutoscale; gated != p.On() {
-			t.Errorf("%q: on is %v, but needs the feature is %v", text, p.On(), gated)
-		}
 	})
 }
 

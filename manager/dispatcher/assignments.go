@@ -2,9 +2,7 @@ package dispatcher
 
 import (
 	"slices"
-	"strings"
 
-	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -87,7 +85,7 @@ func (a *sentAssignments) difference(
 		if known && desired == t.DesiredState && !becomesKept && !becomesOnly {
 			continue
 		}
-		send := withoutUnknownSocket(withLogDriver(withHostname(t), snap.Cluster()), node)
+		send := withLogDriver(withHostname(t), snap.Cluster())
 		send = replicadata.ForNode(snap, withExternalVolumes(snap, withOwnVolumes(send, snap.Cluster()), node))
 		if shouldStop(t) && isReplica(t) && !drained(t) {
 			if known {
@@ -131,20 +129,6 @@ func (a *sentAssignments) difference(
 	a.seq++
 	msg.Seq = a.seq
 	return msg
-}
-
-// withoutUnknownSocket removes the Docker socket mount from a task with miniswarm.socket=discover, if its node was
-// downgraded to a version without that setting. Such a node would mount the engine's unrestricted socket.
-func withoutUnknownSocket(t *cluster.Task, n *cluster.Node) *cluster.Task {
-	if !cluster.OnlyDiscovers(t.Spec.ContainerSpec) || n.FeatureLevel() >= cluster.FeatureDiscover.Level {
-		return t
-	}
-	out, c := *t, *t.Spec.ContainerSpec
-	c.Mounts = slices.DeleteFunc(slices.Clone(c.Mounts), func(m mount.Mount) bool {
-		return cluster.MountsDaemonSocket(&c, m) || m.Type == mount.TypeBind && strings.Contains(m.Source, "{{")
-	})
-	out.Spec.ContainerSpec = &c
-	return &out
 }
 
 // withLogDriver returns the task with the cluster's default log driver, unless its service names one. A container keeps

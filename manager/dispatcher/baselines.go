@@ -220,9 +220,6 @@ func (b *baselines) unstored(snap *cluster.Snapshot) (changes []cluster.Change) 
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	maps.DeleteFunc(b.services, func(id string, _ *observedService) bool { return snap.Service(id) == nil })
-	if snap.FeatureLevel() < cluster.FeatureBaselines.Level {
-		return nil
-	}
 	for stored := range snap.Objects(cluster.KindBaseline) {
 		serviceID, digest := readiness.SplitID(stored.ObjectID())
 		o := b.services[serviceID]
@@ -236,11 +233,7 @@ func (b *baselines) unstored(snap *cluster.Snapshot) (changes []cluster.Change) 
 		if o == nil || !o.known {
 			continue
 		}
-		for _, next := range o.storable(svc.ID, snap.FeatureLevel()) {
-			if snap.CheckFeature(readiness.FeatureHTTPPorts) != nil { // an older leader would take them for domains
-				isHTTPPort := func(p cluster.BaselinePort) bool { return cluster.Domain{Name: p.Name}.IsPort() }
-				next.Ports = slices.DeleteFunc(slices.Clone(next.Ports), isHTTPPort)
-			}
+		for _, next := range o.storable(svc.ID) {
 			switch stored := snap.Baseline(next.ID); {
 			case stored == nil && len(next.Ports) > 0:
 				changes = append(changes, cluster.CreateOf(next))
@@ -254,19 +247,12 @@ func (b *baselines) unstored(snap *cluster.Snapshot) (changes []cluster.Change) 
 	return changes[:min(len(changes), maxChanges)]
 }
 
-// storable returns the baselines without what a feature level lacks.
-func (o *observedService) storable(id string, level cluster.FeatureLevel) (all []*cluster.Baseline) {
-	if level >= cluster.FeatureDomainStatus.Level {
-		for _, digest := range slices.Sorted(maps.Keys(o.earlier)) {
-			all = append(all, &cluster.Baseline{ID: readiness.EarlierID(id, digest), Ports: o.earlier[digest], Digest: digest})
-		}
-		return append(all, &cluster.Baseline{ID: id, Ports: o.baseline, Digest: o.digest})
+// storable returns the baselines of the present and of earlier versions.
+func (o *observedService) storable(id string) (all []*cluster.Baseline) {
+	for _, digest := range slices.Sorted(maps.Keys(o.earlier)) {
+		all = append(all, &cluster.Baseline{ID: readiness.EarlierID(id, digest), Ports: o.earlier[digest], Digest: digest})
 	}
-	ports := slices.Clone(o.baseline)
-	for i := range ports {
-		ports[i].Status = 0
-	}
-	return []*cluster.Baseline{{ID: id, Ports: ports}}
+	return append(all, &cluster.Baseline{ID: id, Ports: o.baseline, Digest: o.digest})
 }
 
 // replicaNodes implements [readiness.Replicas] for one observation, which ends with ctx.
@@ -276,23 +262,7 @@ type replicaNodes struct {
 }
 
 func (n replicaNodes) Probe(t *cluster.Task, at []protocol.Expectation) ([]protocol.Expectation, error) {
-	if comparesStatus(n.d.cfg.Store.Snapshot().Node(t.NodeID)) {
-		return askReplica[protocol.Expectation](n.ctx, n.d, t, http.MethodPost, protocol.PathProbe, at)
-	}
-	var targets []protocol.Target
-	for _, e := range at {
-		targets = append(targets, e.Target)
-	}
-	responses, err := askReplica[protocol.Response](n.ctx, n.d, t, http.MethodPost, protocol.PathReadiness, targets)
-	at = at[:min(len(at), len(responses))]
-	for i := range at {
-		at[i].Response = responses[i]
-	}
-	return at, err
-}
-
-func comparesStatus(n *cluster.Node) bool {
-	return n != nil && n.FeatureLevel() >= cluster.FeatureDomainStatus.Level
+	return askReplica[protocol.Expectation](n.ctx, n.d, t, http.MethodPost, protocol.PathProbe, at)
 }
 
 func (n replicaNodes) Exposed(t *cluster.Task) ([]protocol.Expectation, error) {
@@ -310,7 +280,7 @@ func askReplica[T any](
 	s := d.sessions[t.NodeID]
 	d.mu.Unlock()
 	if s == nil || !s.checksReadiness.Load() {
-		return nil, fmt.Errorf("node %s is not connected, or runs an earlier version", t.NodeID)
+		return nil, fmt.Errorf("node %s is not connected, or cannot probe replicas", t.NodeID)
 	}
 	responses, err := nodecall.Ask[[]T](ctx, d.Dial, t.NodeID, method, path+t.ID, body)
 	if err != nil {

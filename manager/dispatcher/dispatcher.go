@@ -107,7 +107,6 @@ type Dispatcher struct {
 	mesh     *meshTable                // guarded by mu; nil before Run
 	drains   map[string]*drain         // guarded by mu; by task id
 	heard    map[string]time.Time      // guarded by mu; when nodes without a session were last heard
-	logs     map[string]*logRelay      // guarded by mu; by request id
 	pending  map[string]*pendingStream // guarded by mu; by id; streams that agents have not opened yet
 	streams  map[*nodeStream]*session  // guarded by mu; open streams, and the sessions that they belong to
 	timing   timing                    // guarded by mu
@@ -162,7 +161,6 @@ func New(cfg Config) *Dispatcher {
 		openRequests:     openRequests{},
 		heard:            map[string]time.Time{},
 		duplicatesLogged: map[string]time.Time{},
-		logs:             map[string]*logRelay{},
 		pending:          map[string]*pendingStream{},
 		streams:          map[*nodeStream]*session{},
 		served:           map[*session]bool{},

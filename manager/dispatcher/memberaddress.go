@@ -21,10 +21,6 @@ func (m *meshTable) observeMembers(ev cluster.Event) {
 			if m.stores.Has(o.ServiceID) { // also a task that does not run has the address
 				m.changedServices[o.ServiceID], m.urgent = true, true
 			}
-		case *cluster.Node:
-			if o.FeatureLevel() < cluster.CurrentFeatureLevel {
-				m.markMembers()
-			}
 		case *cluster.Release:
 			m.markMembers()
 		}

@@ -109,12 +109,3 @@ func TestStoresAreFoundAgainOnlyForANewSpec(t *testing.T) {
 		}
 	})
 }
-
-func TestAMembersReportDoesNotRaiseTheLevel(t *testing.T) {
-	for level, want := range map[cluster.FeatureLevel]bool{5: false, 6: true} {
-		got := storable(level, &cluster.StatusDetails{Cause: cluster.CauseHealthOverdue, ListensUnhealthy: true})
-		if got.ListensUnhealthy != want || got.Cause != cluster.CauseHealthOverdue {
-			t.Errorf("level %d stores %+v", level, got)
-		}
-	}
-}

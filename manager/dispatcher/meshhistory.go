@@ -1,7 +1,6 @@
 package dispatcher
 
 import (
-	"maps"
 	"slices"
 	"sync"
 
@@ -10,7 +9,7 @@ import (
 
 // This file keeps the recent updates of the routing table (the mesh), so that a node that lags or reconnects gets only
 // what it has missed. Tables are numbered, but a reconnecting agent names its table by a digest of the content, which
-// is also valid under another leader. backendChanges says that an agent accepts updates of single replicas.
+// is also valid under another leader.
 
 // minHistory is how many entries the history keeps at least. Beyond that it keeps as many as the table has: for a node
 // that is further behind, the complete table is the shorter message.
@@ -24,8 +23,6 @@ type meshHistory struct {
 	entries int            // of all updates
 	// baseDigest is the digest of the table before the first update.
 	baseDigest uint64
-	// wholeServices has the results of wholeServicesSince by its argument.
-	wholeServices sync.Map
 }
 
 // meshMessage is a message for any number of sessions. It is encoded once, when the first session sends it.
@@ -82,66 +79,22 @@ func (h *meshHistory) seqOf(digest uint64) uint64 {
 }
 
 // first returns the messages that begin the session of an agent whose table has a digest.
-func (h *meshHistory) first(digest uint64, backendChanges bool) []*meshMessage {
+func (h *meshHistory) first(digest uint64) []*meshMessage {
 	seq := h.seqOf(digest)
 	if seq == 0 {
 		return []*meshMessage{h.table}
 	}
 	resumed := newMeshMessage(&protocol.Mesh{Seq: seq, Digest: digest, Resumed: true})
-	return append([]*meshMessage{resumed}, h.since(seq, backendChanges)...)
+	return append([]*meshMessage{resumed}, h.since(seq)...)
 }
 
 // since returns the messages for an agent that has table number seq.
-func (h *meshHistory) since(seq uint64, backendChanges bool) []*meshMessage {
+func (h *meshHistory) since(seq uint64) []*meshMessage {
 	switch {
 	case seq == h.table.Seq:
 		return nil
 	case seq < h.baseSeq():
 		return []*meshMessage{h.table}
-	case backendChanges:
-		return h.updates[seq-h.baseSeq():]
 	}
-	m, ok := h.wholeServices.Load(seq)
-	if !ok {
-		m, _ = h.wholeServices.LoadOrStore(seq, newMeshMessage(h.wholeServicesSince(seq)))
-	}
-	return []*meshMessage{m.(*meshMessage)}
-}
-
-// wholeServicesSince returns the changes after table number seq for agents of the first release, which can only
-// replace whole services.
-func (h *meshHistory) wholeServicesSince(seq uint64) *protocol.Mesh {
-	services, peers := map[string]bool{}, map[string]bool{}
-	for _, u := range h.updates[seq-h.baseSeq():] {
-		for _, s := range u.Services {
-			services[s.ServiceID] = true
-		}
-		for _, c := range u.Backends {
-			services[c.ServiceID] = true
-		}
-		for _, id := range u.RemoveServices {
-			services[id] = true
-		}
-		for _, p := range u.Peers {
-			peers[p.NodeID] = true
-		}
-		for _, id := range u.RemovePeers {
-			peers[id] = true
-		}
-	}
-	m := &protocol.Mesh{Seq: h.table.Seq}
-	m.Services, m.RemoveServices = lookUp(services, h.table.Service)
-	m.Peers, m.RemovePeers = lookUp(peers, h.table.Peer)
-	return m
-}
-
-func lookUp[T any](ids map[string]bool, find func(string) *T) (found []T, missing []string) {
-	for _, id := range slices.Sorted(maps.Keys(ids)) {
-		if entry := find(id); entry != nil {
-			found = append(found, *entry)
-		} else {
-			missing = append(missing, id)
-		}
-	}
-	return found, missing
+	return h.updates[seq-h.baseSeq():]
 }

@@ -121,9 +121,9 @@ func (d *Dispatcher) publishMesh() int {
 func (s *session) sendMesh(ctx context.Context) error {
 	var messages []*meshMessage
 	if h := s.d.meshes.Load(); s.meshSent == 0 {
-		messages = h.first(s.meshDigest, s.backendChanges)
+		messages = h.first(s.meshDigest)
 	} else {
-		messages = h.since(s.meshSent, s.backendChanges)
+		messages = h.since(s.meshSent)
 	}
 	for _, m := range messages {
 		line, err := m.encode()

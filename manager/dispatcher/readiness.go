@@ -47,7 +47,6 @@ type comparison struct {
 // end with ctx.
 func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) map[string]protocol.Readiness {
 	if !r.s.checksReadiness.Load() {
-		recordUncheckedTasks(r.s.d, snap, r.s.nodeID)
 		return nil
 	}
 	r.mu.Lock()
@@ -86,7 +85,6 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 		case now.Pending:
 			r.comparisons.Go(func() { r.compare(ctx, snap, t) })
 		}
-		now.Expected = r.supported(snap, now)
 		open[t.ID] = sentReadiness{now, svc, before.reviewed}
 		if now.Timeout == before.Timeout && slices.Equal(now.Domains, before.Domains) && !compared &&
 			survivesTimeout == before.Spared && now.HealthTimeout == before.HealthTimeout {
@@ -116,23 +114,6 @@ func nodesToTellReadiness(snap *cluster.Snapshot, ev cluster.Event) (ids []strin
 	return ids
 }
 
-// supported returns the expectations that the node's version handles correctly.
-func (r *sessionReadiness) supported(snap *cluster.Snapshot, now protocol.Readiness) []protocol.Expectation {
-	n := snap.Node(r.s.nodeID)
-	if now.Lenient && !now.Rollback && (n == nil || n.FeatureLevel() < cluster.FeatureBaselines.Level) {
-		return nil // an older node would stop the container at the timeout
-	}
-	expected := slices.Clone(now.Expected)
-	for i, e := range expected {
-		if e.Status == outcome.GRPC && !comparesStatus(n) {
-			expected[i].Response = protocol.Listens // an older node would wait for an HTTP response
-		}
-	}
-	return slices.DeleteFunc(expected, func(e protocol.Expectation) bool {
-		return e.Exposed && !r.s.checksExposed.Load() // an older node would wait for ports that the new image lacks
-	})
-}
-
 // compare probes the old replicas, so that t, a new task of an update, is not blamed for what is broken already.
 func (r *sessionReadiness) compare(ctx context.Context, snap *cluster.Snapshot, t *cluster.Task) {
 	baseline, observed := r.s.d.baselines.observe(ctx, t.ServiceID, t)
@@ -141,8 +122,7 @@ func (r *sessionReadiness) compare(ctx context.Context, snap *cluster.Snapshot, 
 	old := snap.Task(t.Replaces)
 	replacesVersion := old != nil && old.Running() && readiness.IsOutdated(old, svc)
 	unknown := replacesVersion && !observed && baseline == nil
-	notUnderstood := len(expected) > 0 && len(r.supported(snap, protocol.Readiness{Expected: expected})) == 0
-	if (unknown || notUnderstood) && !outcome.HasHealthCheck(&t.Spec) {
+	if unknown && !outcome.HasHealthCheck(&t.Spec) {
 		r.s.d.unchecked.Store(t.ID, true)
 	}
 	r.send(t.ID, comparison{expected: expected})
@@ -185,23 +165,6 @@ func (r *sessionReadiness) send(taskID string, result comparison) {
 	}
 	r.results[taskID] = result
 	r.s.wakeWriter()
-}
-
-// readinessLevel is the feature level from which every node checks the new tasks of updates.
-const readinessLevel cluster.FeatureLevel = 4
-
-// recordUncheckedTasks records the new tasks of updates on a node that is too old to run readiness checks.
-func recordUncheckedTasks(d *Dispatcher, snap *cluster.Snapshot, nodeID string) {
-	if n := snap.Node(nodeID); n == nil || n.FeatureLevel() >= readinessLevel {
-		return
-	}
-	for t := range snap.TasksOfNode(nodeID) {
-		if svc := snap.Service(t.ServiceID); svc != nil && t.Replaces != "" && readiness.Open(svc, t) {
-			if r, _ := readiness.Of(snap, svc, t, nil); r.Pending && !outcome.HasHealthCheck(&t.Spec) {
-				d.unchecked.Store(t.ID, true)
-			}
-		}
-	}
 }
 
 // Unchecked reports whether this leader has let a task of an update start without comparing it with the old replicas,

@@ -139,11 +139,10 @@ func TestBaselineFollowsItsService(t *testing.T) {
 		serveObservation(w, a.requested, 9000)
 		time.Sleep(time.Second)
 		snap := w.store.Snapshot()
-		if got := w.d.baselines.of(snap, backService); len(got) != 1 || snap.Baseline(backService) != nil {
-			t.Fatalf("below its feature level, the baseline is %v, and the store has %v", got, snap.Baseline(backService))
+		if got := w.d.baselines.of(snap, backService); len(got) != 1 {
+			t.Fatalf("the baseline is %v", got)
 		}
 
-		w.commitCluster(func(c *cluster.Cluster) { c.FeatureLevel = cluster.FeatureBaselines.Level })
 		time.Sleep(3 * time.Second)
 		serveObservation(w, a.requested, 9001)
 		time.Sleep(time.Second)
@@ -166,7 +165,6 @@ func TestBaselineFollowsItsService(t *testing.T) {
 func TestAVersionKeepsItsBaselineWhileItCanBeRestored(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.back(swarm.ResolutionModeVIP)
-		w.commitCluster(func(c *cluster.Cluster) { c.FeatureLevel = cluster.FeatureDomainStatus.Level })
 		a := w.connectWithHello("n1", protocol.Hello{DataPlane: true, Readiness: true, ExposedReadiness: true})
 		defer a.close()
 		w.assignBack("t1", "n1", "10.0.1.5")

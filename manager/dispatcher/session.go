@@ -51,12 +51,11 @@ type session struct {
 	cancel    context.CancelCauseFunc // ends the session
 	started   func()                  // see admit
 
-	backendChanges bool              // from the hello
-	version        string            // from the hello
-	meshDigest     uint64            // from the hello
-	logKeeping     *sentLogRetention // from the hello; nil if the agent keeps no logs
-	meshSent       uint64            // number of the table that the node was sent last; only the writer uses it
-	busyTasks      []string          // from the last protocol.Busy; only the reader uses it
+	version    string            // from the hello
+	meshDigest uint64            // from the hello
+	logKeeping *sentLogRetention // from the hello; nil if the agent keeps no logs
+	meshSent   uint64            // number of the table that the node was sent last; only the writer uses it
+	busyTasks  []string          // from the last protocol.Busy; only the reader uses it
 
 	heardAt         atomic.Int64 // when the last message arrived, as a duration since the dispatcher's creation
 	downAfter       atomic.Int64 // of the last welcome; no write gives up sooner
@@ -73,11 +72,9 @@ type session struct {
 	wake            chan struct{} // capacity 1; wakes the writer
 	meshDue         chan struct{} // capacity 1; wakes the writer for the routing table only
 	reports         chan protocol.Status
-	logStream       atomic.Bool // the agent serves logs on a stream
 	keepsLogs       atomic.Bool // from the hello
 	engineGone      atomic.Bool // from the latest hello
 	checksReadiness atomic.Bool // from the hello
-	checksExposed   atomic.Bool // see protocol.Hello
 	historyAdopted  atomic.Bool // see adoptVolumeHistory
 	logs            tasklog.Client
 	proxy           sessionProxy
@@ -278,17 +275,15 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 		return errors.Join(err, s.send(protocol.ToAgent{Refused: &protocol.Refused{Reason: err.Error()}}))
 	}
 	defer s.d.keepWaiting(s.nodeID)() // the node must not be marked Down while its return is being stored
-	s.dataPlane, s.backendChanges, s.meshDigest = h.DataPlane, h.BackendChanges, h.MeshDigest
+	s.dataPlane, s.meshDigest = h.DataPlane, h.MeshDigest
 	if _, err := netip.ParseAddr(h.DataAddr); err == nil {
 		s.addr = h.DataAddr
 	}
 	s.proxy.exists = h.Proxy
-	s.logStream.Store(h.LogStream)
 	if s.keepsLogs.Store(h.KeepsLogs); h.KeepsLogs {
 		s.logKeeping = newSentLogRetention(h.LogServices)
 	}
 	s.checksReadiness.Store(h.Readiness)
-	s.checksExposed.Store(h.ExposedReadiness)
 	s.engineGone.Store(h.EngineGone)
 	if err := s.adoptVolumeHistory(ctx, h); err != nil {
 		return explainedError{err}
@@ -359,7 +354,7 @@ func (s *session) activate() bool {
 	return true
 }
 
-// deactivate removes the session and ends the logs that go through it. It returns when its streams have ended, or
+// deactivate removes the session. It returns when its streams have ended, or
 // belong to the next session.
 func (s *session) deactivate() {
 	d := s.d
@@ -371,11 +366,6 @@ func (s *session) deactivate() {
 	}
 	if d.sessions[s.nodeID] == s {
 		delete(d.sessions, s.nodeID)
-	}
-	for _, r := range d.logs {
-		if r.session == s {
-			r.end(s.errDisconnected())
-		}
 	}
 }
 
@@ -442,10 +432,6 @@ func (s *session) read(ctx context.Context) error {
 			wakeup.Send(s.d.drainsChanged)
 		case m.MeshAck != nil:
 			s.handleMeshAck(*m.MeshAck)
-		case m.LogChunk != nil:
-			s.d.relayLogLine(s, *m.LogChunk)
-		case m.LogEnd != nil:
-			s.d.endLogRelay(s, *m.LogEnd)
 		}
 	}
 }

@@ -207,7 +207,7 @@ func TestTooLargeMessageEndsSession(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.d.maxMessage = 1 << 10
 		a := w.connect("n1")
-		a.send(protocol.FromAgent{LogChunk: &protocol.LogMessage{ID: strings.Repeat("x", w.d.maxMessage+1)}})
+		a.send(protocol.FromAgent{Hello: &protocol.Hello{Version: strings.Repeat("x", w.d.maxMessage+1)}})
 		<-a.ended
 		a.close()
 	})

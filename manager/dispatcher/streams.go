@@ -60,6 +60,10 @@ func (s *nodeStream) Close() error {
 // caller closes the stream. The stream has a CloseWrite method, and fails when the node is Down.
 func (d *Dispatcher) Dial(ctx context.Context, nodeID string) (net.Conn, error) {
 	d.awaitFirstSession(ctx, nodeID)
+	if n := d.cfg.Store.Snapshot().Node(nodeID); n != nil && n.TooOld() {
+		return nil, fmt.Errorf("node %s runs miniswarm %s, which is too old for this cluster; upgrade it",
+			n.Description.Hostname, n.FeatureLevel().Version())
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, dialTimeout, fmt.Errorf("timed out after %s", dialTimeout))
 	defer cancel()
 	id := d.cfg.IDs.Next()

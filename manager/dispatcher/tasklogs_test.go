@@ -1,7 +1,6 @@
 package dispatcher
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"testing"
@@ -11,39 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
 )
 
-func TestTaskLogsAreReadFromTheNode(t *testing.T) {
+func TestTaskLogsNeedASession(t *testing.T) {
 	inWorld(t, func(w *world) {
-		a := w.connect("n1")
-		defer a.close()
-		got, done := "", make(chan error, 1)
-		go func() {
-			add := func(m protocol.LogMessage) error { got += string(m.Data); return nil }
-			done <- w.d.TaskLogs(w.t.Context(), "n1", protocol.LogRequest{TaskID: "t1"}, add)
-		}()
-		synctest.Wait()
-		w.d.mu.Lock()
-		id := ""
-		for k := range w.d.logs {
-			id = k
-		}
-		w.d.mu.Unlock()
-		a.send(protocol.FromAgent{LogChunk: &protocol.LogMessage{ID: id, Data: []byte("hello ")}})
-		a.send(protocol.FromAgent{LogChunk: &protocol.LogMessage{ID: id, Data: []byte("world")}})
-		a.send(protocol.FromAgent{LogEnd: &protocol.LogEnd{ID: id}})
-		if err := <-done; err != nil || got != "hello world" {
-			t.Errorf("got %q, %v", got, err)
-		}
 		if err := w.d.TaskLogs(w.t.Context(), "n2", protocol.LogRequest{}, nil); err == nil {
 			t.Error("logs of a node without session gave no error")
-		}
-		go func() {
-			unused := func(protocol.LogMessage) error { return errors.New("no lines expected") }
-			done <- w.d.TaskLogs(w.t.Context(), "n1", protocol.LogRequest{TaskID: "t1", Follow: true}, unused)
-		}()
-		synctest.Wait()
-		a.close()
-		if err := <-done; err == nil {
-			t.Error("the log of a node that went away ended without an error")
 		}
 	})
 }

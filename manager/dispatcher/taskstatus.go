@@ -3,14 +3,13 @@ package dispatcher
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
@@ -53,6 +52,9 @@ func (s *session) storeReports(ctx context.Context) error {
 				more = false
 			}
 		}
+		if err := s.awaitMinFeatureLevel(ctx); err != nil {
+			return err
+		}
 		if err := s.storeReplicaData(ctx, batch); err != nil {
 			return err
 		}
@@ -74,7 +76,6 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 	now := time.Now()
 	txn := &cluster.Txn{Time: now}
 	snap := s.d.cfg.Store.Snapshot()
-	mayStoreStart := sync.OnceValue(func() bool { return snap.CheckFeature(tasktime.FeatureRunningSince) == nil })
 	for _, r := range batch {
 		for _, t := range r.Tasks {
 			stored := snap.Task(t.ID)
@@ -89,10 +90,9 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 				continue
 			}
 			t = s.d.withCutRequests(stored, t)
-			patch := cluster.TaskPatch{Status: &t.Status, Details: storable(snap.FeatureLevel(), t.Details), AppliedAt: now}
-			since := outcome.RunningSince(snap, stored, t.Status)
-			if !since.IsZero() && mayStoreStart() {
-				patch.RunningSince = since
+			patch := cluster.TaskPatch{
+				Status: &t.Status, Details: t.Details, AppliedAt: now,
+				RunningSince: outcome.RunningSince(snap, stored, t.Status),
 			}
 			txn.Changes = append(txn.Changes, cluster.PatchTask(t.ID, patch))
 		}
@@ -108,17 +108,16 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 	return nil
 }
 
-func sameStatus(a, b swarm.TaskStatus) bool {
-	return a.State == b.State && a.Err == b.Err && a.Message == b.Message && a.Timestamp.Equal(b.Timestamp)
+// awaitMinFeatureLevel waits while an old manager blocks changes. A refusal would end the session.
+func (s *session) awaitMinFeatureLevel(ctx context.Context) error {
+	for s.d.cfg.Store.Snapshot().CheckMinFeatureLevel() != nil {
+		if !retry.Sleep(ctx, time.Second) {
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
-// storable returns the part of reported details that the cluster's feature level allows, so that older managers can
-// still read the task.
-func storable(level cluster.FeatureLevel, d *cluster.StatusDetails) *cluster.StatusDetails {
-	if d == nil || level < cluster.FeatureDetails.Level {
-		return nil
-	}
-	known := *d
-	known.ListensUnhealthy = d.ListensUnhealthy && level >= cluster.FeatureListensUnhealthy.Level
-	return &known
+func sameStatus(a, b swarm.TaskStatus) bool {
+	return a.State == b.State && a.Err == b.Err && a.Message == b.Message && a.Timestamp.Equal(b.Timestamp)
 }

@@ -36,19 +36,6 @@ func TestDetailsOfAReportAreStoredFromTheirLevelOn(t *testing.T) {
 	}
 }
 
-func TestATaskListensOnlyIfItsNodeSaysSo(t *testing.T) {
-	level := cluster.FeatureListensUnhealthy.Level
-	for _, c := range []struct {
-		level            cluster.FeatureLevel
-		reported, stored bool
-	}{{level, true, true}, {level, false, false}, {level - 1, true, false}} {
-		got := storable(c.level, &cluster.StatusDetails{ListensUnhealthy: c.reported})
-		if got.ListensUnhealthy != c.stored {
-			t.Errorf("level %d: a report of %t is stored as %t", c.level, c.reported, got.ListensUnhealthy)
-		}
-	}
-}
-
 func TestTheStartOfAnUpdatesTaskIsStored(t *testing.T) {
 	const starting, running = swarm.TaskStateStarting, swarm.TaskStateRunning
 	const failed, complete, never = swarm.TaskStateFailed, swarm.TaskStateComplete, -1

@@ -14,7 +14,8 @@ import (
 // adoptVolumeHistory records what a node knows of its volumes and the cluster does not. Only then may the node be sent
 // the cluster's version, which replaces its own.
 func (s *session) adoptVolumeHistory(ctx context.Context, h *protocol.Hello) error {
-	for h.VolumeHistory != nil && !s.historyAdopted.Load() {
+	// While an old manager blocks changes, the session must go on, or the node would become Down. A later hello adopts.
+	for h.VolumeHistory != nil && !s.historyAdopted.Load() && s.d.cfg.Store.Snapshot().CheckMinFeatureLevel() == nil {
 		var err error
 		n, now := &cluster.Node{DataAddr: s.addr}, time.Now()
 		n.ID, n.Description = s.nodeID, h.Description

@@ -19,7 +19,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/stack/grouping"
-	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/mountcheck"
@@ -70,15 +69,14 @@ func checkObjects(c Manager, w http.ResponseWriter, r *http.Request, req api.Che
 		check.problems = append(check.problems, check.groupProblems...)
 		check.problems = append(check.problems, mountcheck.BindSources(r.Context(), c.Dial, snap, valid)...)
 		check.problems = append(check.problems, mountcheck.ExternalVolumes(r.Context(), c.Dial, check.renamed, valid)...)
-		check.problems = append(check.problems, mountcheck.SocketMounts(snap, valid)...)
 		if i := slices.IndexFunc(valid, func(s swarm.ServiceSpec) bool { return cluster.HasDomain(s.Labels) }); i >= 0 {
 			check.add("service", valid[i].Name, checkProxyPorts(r.Context(), c, valid[i]))
 		}
 	}
 	httpapi.WriteJSON(w, http.StatusOK, api.CheckResponse{
-		Problems: check.problems, FeatureLevel: cluster.CurrentFeatureLevel, ImplicitData: replicadata.Supported(snap),
-		Baselines: snap.CheckFeature(cluster.FeatureBaselines) == nil, Groups: check.groups,
-		InitServices: snap.CheckFeature(cluster.FeatureInitServices) == nil, HostPID: hostPIDSupport(snap, r),
+		Problems: check.problems, FeatureLevel: cluster.CurrentFeatureLevel, ImplicitData: true,
+		Baselines: true, Groups: check.groups,
+		InitServices: true, HostPID: hostPIDSupport(snap, r),
 	})
 	return nil
 }
@@ -235,12 +233,9 @@ func hostPIDSupport(snap *cluster.Snapshot, r *http.Request) *api.HostPID {
 	if restricted(r) {
 		return &api.HostPID{Denied: true}
 	}
-	if snap.CheckFeature(cluster.FeatureHostPID) != nil {
-		return nil
-	}
 	support := &api.HostPID{}
 	for n := range snap.Nodes() {
-		if cluster.Allowed(n).Privileged && n.FeatureLevel() >= cluster.FeatureHostPID.Level {
+		if cluster.Allowed(n).Privileged {
 			support.Nodes = append(support.Nodes, n.ID)
 		}
 	}

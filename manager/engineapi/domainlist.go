@@ -49,7 +49,6 @@ func listDomains(c Manager, w http.ResponseWriter, r *http.Request) error {
 	if g == nil { // the filtered state that deploy keys and read-only keys see lacks the secrets that rules refer to
 		list.Warnings = append(list.Warnings, rules.Closed(snap)...)
 		list.Warnings = append(list.Warnings, rules.OpenPaths(snap)...)
-		list.Warnings = append(list.Warnings, rules.Ignored(snap)...)
 	}
 	return reply(w, http.StatusOK, list)
 }

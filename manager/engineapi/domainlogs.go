@@ -75,8 +75,8 @@ func whyNoLog(n *cluster.Node) string {
 		return "it is down"
 	case n.Status.State != swarm.NodeStateReady:
 		return "it is not connected"
-	case n.FeatureLevel() < cluster.FeatureDomainRules.Level:
-		return "its miniswarm is too old to log them"
+	case n.TooOld():
+		return "its miniswarm is too old"
 	case n.NoDataPlane:
 		return "it runs no proxy"
 	}

@@ -828,6 +828,7 @@ func aNode(id, host string) *cluster.Node {
 		map[string]string{}
 	n.Description.Hostname = host
 	n.Description.Engine.EngineVersion = "20.10.24"
+	n.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
 	n.Description.Platform = swarm.Platform{Architecture: "x86_64", OS: "linux"}
 	n.Description.Resources = swarm.Resources{NanoCPUs: 2e9, MemoryBytes: 2 << 30}
 	n.Status = swarm.NodeStatus{State: swarm.NodeStateReady, Addr: n.DataAddr}

@@ -8,7 +8,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/audit"
 	"github.com/miniswarm/miniswarm/internal/access/caller"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 )
@@ -45,9 +44,6 @@ func stackHistory(c Manager, w http.ResponseWriter, r *http.Request) error {
 func editStack[A any](c Manager, w http.ResponseWriter, r *http.Request, edit func(*releases.Stack) (A, error)) error {
 	var response A
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (txn *cluster.Txn, err error) {
-		if err := snap.CheckFeature(cluster.FeatureReleases); err != nil {
-			return nil, apierror.NoHistory.Mark(apierror.Conflict("%v", err))
-		}
 		stack := releases.Of(snap, r.PathValue("id"), time.Now())
 		stack.ByKey = restricted(r)
 		if audit.IsOn(snap) {

@@ -102,9 +102,7 @@ func (s *Server) releaseOutcome(c Manager, w http.ResponseWriter, r *http.Reques
 			result.Failing[j].ExpectsTLS = siteprobe.ExpectsTLS(ctx, c.Dial, snap, d)
 		}
 	}
-	// The rows are remembered as notes. A table alone must not raise the feature level, which ends downgrades.
-	storesNotes := snap.FeatureLevel() >= cluster.FeatureNotes.Level
-	if result.State == cluster.ReleaseSucceeded && storesNotes {
+	if result.State == cluster.ReleaseSucceeded {
 		result.Table = servicetable.Of(snap, r.PathValue("id"), respondingPorts(r.Context(), c, snap, domains)...)
 	}
 	return reply(w, http.StatusOK, result)
@@ -153,7 +151,7 @@ func statusesBeforeUpdate(c Manager, r *http.Request, spec swarm.ServiceSpec, is
 		return nil
 	}
 	domains, _ := domaincheck.Of(snap, old).Domains()
-	if len(domains) == 0 || snap.CheckFeature(cluster.FeatureDomainStatus) != nil {
+	if len(domains) == 0 {
 		return nil
 	}
 	spec, _, err := specs.Resolve(snap, spec, c.IDs())
@@ -173,9 +171,6 @@ func probeStack(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
-	}
-	if err := snap.CheckFeature(cluster.FeatureDomainCheck); err != nil { // a failure could not be remembered
-		return apierror.NoHistory.Mark(apierror.Conflict("%v", err))
 	}
 	domains, responses := releases.Of(snap, r.PathValue("id"), time.Now()).Domains()
 	probe := domain.Probe{Domains: domains, Limit: siteprobe.QuickLimit}

@@ -41,7 +41,7 @@ func setContent(k cluster.Kind) endpoint {
 			switch {
 			case req.DryRun && response.Changed:
 				_, err := admitted(r, snap, contentversions.MakeCurrent(snap, next))
-				return &cluster.Txn{}, cmp.Or(err, snap.CheckFeature(cluster.FeatureVersions))
+				return &cluster.Txn{}, err
 			case req.DryRun, !response.Changed && req.Labels == nil:
 				return &cluster.Txn{}, nil
 			}

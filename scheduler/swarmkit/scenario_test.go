@@ -91,6 +91,7 @@ func newNode(r *rand.Rand, id string) *cluster.Node {
 			Architecture: "amd64"}, swarm.Platform{})
 	d.Engine.EngineVersion = "28"
 	d.Engine.Labels = map[string]string{"disk": pick(r, "ssd", "hdd")}
+	*d = cluster.WithFeatureLevel(*d, cluster.CurrentFeatureLevel)
 	d.Engine.Plugins = pick(
 		r,
 		nil,

@@ -9,14 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-func TestServerSeesItsClientContainer(t *testing.T) { testClientAddress(t, latestRelease, true) }
-
-// 0.5 replaces the address of a client with that of its node.
-func TestClientAddressBesideLevel4Release(t *testing.T) { testClientAddress(t, level4Release, false) }
-
-// Through a virtual IP, a server sees its client's address and can call it back: first on a node of a release, then
-// after that node's upgrade.
-func testClientAddress(t *testing.T, commit string, releaseKeepsAddress bool) {
+// Through a virtual IP, a server sees its client's address and can call it back: first on a node of the previous
+// release, then after that node's upgrade.
+func TestServerSeesItsClientContainer(t *testing.T) {
+	const commit = latestRelease
 	c := ownCluster(t, "client", lab.Options{Nodes: 2})
 	c.downgrade(t, "vm2", releasedBinary(t, commit), commit)
 	c.createCluster(t)
@@ -54,7 +50,7 @@ func testClientAddress(t *testing.T, commit string, releaseKeepsAddress bool) {
 		}
 	}
 	for _, client := range clients {
-		check(client, client.host == "vm1" || releaseKeepsAddress)
+		check(client, true)
 	}
 	c.allowSilence(t)
 	c.upgrade(t, "vm2", commit)

@@ -19,7 +19,10 @@ type diskStack struct {
 }
 
 func newDiskStack(t *testing.T, name, mount, labels string) diskStack {
-	c := ownCluster(t, name, lab.Options{Nodes: 2, Managers: 1, Cluster: true})
+	return diskStackOn(t, ownCluster(t, name, lab.Options{Nodes: 2, Managers: 1, Cluster: true}), mount, labels)
+}
+
+func diskStackOn(t *testing.T, c *testCluster, mount, labels string) diskStack {
 	c.waitAllReady(t)
 	s := diskStack{testCluster: c, t: t, root: c.hostLocalPath(t), shared: t.TempDir()}
 	s.volume = hostdata.Name("app", s.root+"/app/data")
@@ -54,9 +57,10 @@ func (s diskStack) stop() {
 }
 
 func TestUnmountedDataDisk(t *testing.T) {
-	s := newDiskStack(t, "disk", "./data:/data", "")
-	s.downgrade(t, "vm1", releasedBinary(t, level7Release), level7Release)
-	s.waitAllReady(t)
+	c := ownCluster(t, "disk", lab.Options{Nodes: 2, Managers: 1})
+	c.downgrade(t, "vm1", releasedBinary(t, level7Release), level7Release)
+	c.createCluster(t)
+	s := diskStackOn(t, c, "./data:/data", "")
 	s.exits(t, 0, s.deploy)
 	before := s.waitRunning(t, "app_db", 1)
 	s.upgrade(t, "vm1", level7Release)

@@ -118,18 +118,15 @@ func TestMovingCreatedDirectories(t *testing.T) {
 	}
 }
 
-// The worker vm2 runs 0.6, which cannot move directories.
 func TestDeclaredDataRefusals(t *testing.T) {
 	c := ownCluster(t, "declared", lab.Options{Nodes: 2})
-	c.downgrade(t, "vm2", releasedBinary(t, level5Release), level5Release)
 	c.typed(t, "init --advertise-addr eth0 --dispatcher-heartbeat 20s") // see allowSilence
 	root := c.hostLocalPath(t)
 	c.exits(t, 0, "stack deploy -q dirs -c "+c.groupFile(t, fmt.Sprintf(`
-  plain: {<<: *app, volumes: ["%[1]s/plain:/data"]}
   nested: {<<: *app, volumes: ["%[1]s/outer:/data", "%[1]s/outer/logs:/logs"]}`, root)))
 	c.miniswarm(t, "vm2", "join", "--advertise-addr", "eth0",
 		"--token", strings.TrimSpace(c.typed(t, "token -q worker")), c.addr("vm1", 2377))
 	c.waitAllReady(t)
 	c.exits(t, 1, "node update --availability drain --move-volumes vm1",
-		"too old to transfer the directory "+root+"/plain", "nested or shared directories cannot move")
+		"nested or shared directories cannot move")
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// The filter is in front of vm2's firewall, like a provider's. That node runs 0.8, which must answer the probes too.
+// The filter is in front of vm2's firewall, like a provider's. That node runs 0.10, which must answer the probes too.
 func TestDoctorTestsTheTunnel(t *testing.T) {
 	c := ownCluster(t, "tunnel", lab.Options{Nodes: 2})
-	c.downgrade(t, "vm2", releasedBinary(t, level7Release), level7Release)
+	c.downgrade(t, "vm2", releasedBinary(t, latestRelease), latestRelease)
 	c.createCluster(t)
 	for _, step := range []struct{ drop, says string }{
 		{"ip protocol udp", "no response through the overlay network tunnel"},

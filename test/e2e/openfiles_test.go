@@ -13,7 +13,7 @@ import (
 // A daemon with 512 open files outlives specs that would need more, whether 0.5 has stored them or they are new.
 func TestSpecsCannotUseUpOpenFiles(t *testing.T) {
 	const release = level4Release // the last one that accepts any number of ports
-	c := ownCluster(t, "files", lab.Options{Nodes: 1, Cluster: true})
+	c := ownCluster(t, "files", lab.Options{Nodes: 1})
 	deploy := func(stack, ports string) commandResult {
 		file := fmt.Sprintf(`services: {web: {image: "%s:1", ports: [%q]}}`, c.witness, ports)
 		return c.run(t.Context(), t, "vm1", strings.NewReader(file), "stack", "deploy", "-c", "-", stack)
@@ -30,7 +30,7 @@ func TestSpecsCannotUseUpOpenFiles(t *testing.T) {
 		printf '#!/bin/bash\nulimit -n 512\nexec -a "$0" %s "$@"\n' "$2.bin" >"$2"
 		chmod +x "$2"`, c.binary, limited)
 	c.downgrade(t, "vm1", releasedBinary(t, release), release)
-	c.waitAllReady(t)
+	c.createCluster(t)
 	expect(deploy("large", "8000-8599:8000-8599"), 0)
 	expect(deploy("small", "9000:8000"), 0)
 

@@ -13,15 +13,6 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// firstRelease is the oldest commit whose nodes must work beside today's. See docs/upgrading.md.
-const firstRelease = "16071de"
-
-// baseLevelRelease is the last commit without feature levels.
-const baseLevelRelease = "ab99e912"
-
-// level3Release is 0.4.
-const level3Release = "ad0ced6d"
-
 // level4Release is 0.5.
 const level4Release = "0a9e312a"
 
@@ -83,18 +74,10 @@ func (c *testCluster) restartAfter(t *testing.T, host string, command ...string)
 	return fmt.Sprint(v)
 }
 
-func TestUpgradeFromFirstRelease(t *testing.T)  { testUpgradeFrom(t, firstRelease, "0.1") }
-func TestUpgradeFromLevel3Release(t *testing.T) { testUpgradeFrom(t, level3Release, "0.4") }
-func TestUpgradeFromLevel4Release(t *testing.T) { testUpgradeFrom(t, level4Release, "0.5") }
-func TestUpgradeFromLevel5Release(t *testing.T) { testUpgradeFrom(t, level5Release, "0.6") }
-func TestUpgradeFromLevel6Release(t *testing.T) { testUpgradeFrom(t, level6Release, "0.7") }
-func TestUpgradeFromLevel7Release(t *testing.T) { testUpgradeFrom(t, level7Release, "0.8") }
-func TestUpgradeFromLevel8Release(t *testing.T) { testUpgradeFrom(t, level8Release, "0.9") }
-func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease, "0.10") }
-
-// testUpgradeFrom upgrades a cluster of a release node by node. No request fails and no container restarts. After each
+// A cluster of the previous release is upgraded node by node. No request fails and no container restarts. After each
 // step, all nodes take part in an update, whichever version leads.
-func testUpgradeFrom(t *testing.T, commit, number string) {
+func TestUpgradeFromLatestRelease(t *testing.T) {
+	const commit, number = latestRelease, "0.10"
 	c := ownCluster(t, "release", lab.Options{Nodes: 4})
 	old := releasedBinary(t, commit)
 	c.managers, c.workers = []string{"vm1", "vm2", "vm3"}, []string{"vm4"}
@@ -104,11 +87,7 @@ func testUpgradeFrom(t *testing.T, commit, number string) {
 		c.downgrade(t, host, old, commit)
 		addrs = append(addrs, c.addr(host, 80))
 	}
-	if commit == latestRelease || commit == level8Release {
-		c.miniswarm(t, "vm1", "init", "--advertise-addr", "eth0")
-	} else { // before 0.9, a daemon cannot ask the leader to wait for its restart
-		c.miniswarm(t, "vm1", "init", "--advertise-addr", "eth0", "--dispatcher-heartbeat", "20s")
-	}
+	c.miniswarm(t, "vm1", "init", "--advertise-addr", "eth0")
 	for host, role := range map[string]string{"vm2": "manager", "vm3": "manager", "vm4": "worker"} {
 		token := strings.TrimSpace(c.miniswarm(t, "vm1", "token", "-q", role))
 		c.miniswarm(t, host, "join", "--advertise-addr", "eth0", "--token", token, c.addr("vm1", 2377))
@@ -184,11 +163,11 @@ func (c *testCluster) checkVersions(t *testing.T, number string, older []string)
 		}
 		return nil
 	}
-	number += `(\+[0-9a-f]{8})?` // from 0.5 on, a node also reports its commit
+	number += `(\+[0-9a-f]{8})?` // a node also reports its commit
 	// An older leader words doctor's finding, and leaves node ls with the feature levels.
 	current := "(" + cluster.CurrentFeatureLevel.Version() + "|" + release.Number + `\S*)`
 	wanted := []string{
-		"of miniswarm: " + number + "( or 0.2)? on " + strings.Join(older, ", ") + " " + current + " on .*vm2",
+		"of miniswarm: " + number + " on " + strings.Join(older, ", ") + " " + current + " on .*vm2",
 		"the nodes run different versions: ",
 	}
 	if slices.Equal(older, c.workers) {
@@ -205,22 +184,4 @@ func (c *testCluster) checkVersions(t *testing.T, number string, older []string)
 		}
 	}
 	return nil
-}
-
-// A node of 0.4 cannot say on which exposed ports its replicas listen.
-func TestAnUpdateBesideAnOlderNodeSaysThatItWentUnchecked(t *testing.T) {
-	c := ownCluster(t, "unchecked", lab.Options{Nodes: 2})
-	c.downgrade(t, "vm2", releasedBinary(t, level3Release), level3Release)
-	c.createCluster(t)
-	c.typed(t, "network create --driver overlay back")
-	c.typed(t, "service create --name php --network back --constraint node.hostname==vm2", c.witness+":1")
-	update := func() string { return c.shell(t, `"$1" service update --force php`, c.binary) }
-	expectParts(t, update(), "continued unchecked", "vm2")
-
-	c.allowSilence(t)
-	c.upgrade(t, "vm2", level3Release)
-	c.waitAllReady(t)
-	if out := update(); strings.Contains(out, "unchecked") {
-		t.Errorf("after the upgrade:\n%s", out)
-	}
 }

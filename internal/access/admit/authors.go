@@ -32,7 +32,7 @@ func (r Request) WithAuthors(snap *cluster.Snapshot, changes []cluster.Change) [
 		next := *requested
 		for _, label := range domain.Restrictions {
 			if domain.HasRestriction(requested, label) {
-				next.GuardAuthors = next.GuardAuthors.With(snap, label, r.author(snap, snap.Service(c.ID), requested, label))
+				next.GuardAuthors = next.GuardAuthors.With(label, r.author(snap, snap.Service(c.ID), requested, label))
 			}
 		}
 		changes[i].Object = &next

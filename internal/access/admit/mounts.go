@@ -17,7 +17,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
@@ -177,11 +176,6 @@ func (az *authorizer) ownsVolume(stack, field, name string) *denial {
 	for n := range az.snap.Nodes() {
 		_, has := n.Volume(name)
 		exists = exists || has
-		if !has && !n.LacksVolume(name) && n.FeatureLevel() < cluster.FeatureAccess.Level { // newer ones check it themselves
-			return &denial{field, fmt.Sprintf("node %s does not report whether it has a volume %s",
-				nodename.Of(n), name),
-				"an administrator can upgrade or remove that node"}
-		}
 	}
 	if exists {
 		return &denial{field, "volume " + name + " exists, and is not recorded as this stack's",

@@ -42,12 +42,9 @@ func Entries(snap *cluster.Snapshot) []*cluster.AccessEntry {
 }
 
 // Append returns the transaction that stores new lines and removes those beyond the limits. It skips lines that are
-// stored already, and never raises the cluster's feature level.
+// stored already.
 func Append(snap *cluster.Snapshot, lines []*cluster.AccessEntry) *cluster.Txn {
 	txn := &cluster.Txn{}
-	if snap.FeatureLevel() < cluster.FeatureAccess.Level {
-		return txn
-	}
 	all := slices.Collect(snap.AccessEntries())
 	for _, e := range lines {
 		if snap.Object(cluster.KindAccess, e.ID) == nil {

@@ -205,7 +205,7 @@ func TestADryRunEndsBesideAHeldUpdate(t *testing.T) {
 	w.must(w.update(unmentioned, image("api:2")))
 	w.wait(100 * time.Millisecond)
 	held := *w.api()
-	statuscode.SetUpdate(w.Snapshot(), &held, *held.UpdateStatus, cluster.UpdateDetails{ErrorRate: cluster.ErrorRateAlone})
+	statuscode.SetUpdate(&held, *held.UpdateStatus, cluster.UpdateDetails{ErrorRate: cluster.ErrorRateAlone})
 	held.UpdateStatus.Message = statuscode.NoteOn(cluster.ErrorRateAlone)
 	w.must(w.Commit(cluster.UpdateOf(&held)))
 	w.want(map[string]int{"api:1": 4, "api:2": 1})

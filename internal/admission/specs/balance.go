@@ -1,15 +1,12 @@
 package specs
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // This file has the notes and warnings about sticky sessions (--balance source), where the client IP selects the
@@ -23,8 +20,7 @@ func BalanceNotes(snap *cluster.Snapshot, spec swarm.ServiceSpec) []string {
 	return []string{"each client address stays with one replica, and so do all clients behind one proxy"}
 }
 
-// BalanceWarnings says where a service that asks for balancing by source does not get it. Old nodes are no reason to
-// refuse the service: they serve it, and they keep clients with their replicas as soon as they are upgraded.
+// BalanceWarnings says where a service that asks for balancing by source does not get it.
 func BalanceWarnings(snap *cluster.Snapshot, spec swarm.ServiceSpec) (warnings []string) {
 	if settings.Balance.Text(spec.Labels) != "source" {
 		return nil
@@ -34,16 +30,5 @@ func BalanceWarnings(snap *cluster.Snapshot, spec swarm.ServiceSpec) (warnings [
 		return []string{"--balance source has no effect with endpoint mode dnsrr, in which clients choose a replica " +
 			"themselves; use endpoint mode vip"}
 	}
-	var old []string
-	for n := range snap.Nodes() {
-		// A node has no description before its first session.
-		if n.FeatureLevel() == cluster.BaseFeatureLevel && n.Status.State != swarm.NodeStateUnknown {
-			old = append(old, nodename.Of(n))
-		}
-	}
-	if len(old) == 0 {
-		return nil
-	}
-	return []string{fmt.Sprintf("--balance source needs a newer miniswarm on %s: connections through an older node "+
-		"go to the replicas in turn, and all do while an older manager leads; upgrade miniswarm there", simulate.List(old))}
+	return nil
 }

@@ -11,7 +11,6 @@ import (
 
 func TestDiscoverIsRefusedWhereItLimitsNothing(t *testing.T) {
 	snap := cluster.NewState()
-	snap.Restore(&cluster.Cluster{FeatureLevel: cluster.FeatureDiscover.Level})
 	check := func(m mount.Mount, refused bool) {
 		m.Target = "/m"
 		for label, want := range map[string]bool{cluster.SocketDiscover: refused, cluster.SocketCluster: false} {

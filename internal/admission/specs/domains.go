@@ -12,7 +12,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/job/jobs"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
@@ -34,9 +33,6 @@ func CheckDomains(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *clust
 		if err := checkProxyPorts(snap, spec, old.ID); err != nil {
 			return err
 		}
-	}
-	if err := rules.CheckNodes(snap, spec.Labels, old.Spec.Labels); err != nil {
-		return httpapi.FailedPreconditionf("%v", err)
 	}
 	if len(domains) == 0 {
 		return nil
@@ -66,8 +62,7 @@ func CheckRestrictions(spec swarm.ServiceSpec, current *cluster.Service) error {
 	return nil
 }
 
-// checkRules refuses a change of domains or rules that would cause a redirect loop, or that an older manager would
-// ignore. The feature level is checked even if an older leader has already stored other rules.
+// checkRules refuses a change of domains or rules that would cause a redirect loop.
 func checkRules(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]string) error {
 	differs := func(label string) bool { return spec.Labels[label] != old[label] }
 	if !cluster.HasDomainRules(spec.Labels) ||
@@ -84,7 +79,7 @@ func checkRules(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]s
 				"leave it out of --domain or of --domain-redirect", d.Name)
 		}
 	}
-	return snap.CheckFeature(cluster.FeatureDomainRules)
+	return nil
 }
 
 // checkReplacedPort refuses a domain without a port in place of port 80 or 443, unless the replicas are known to have
@@ -194,10 +189,6 @@ func checkRunningImage(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *clus
 		err := domain.CheckPorts(domains, protocol.ExposedPortsOf(t))
 		if replaced, _ := t.Differs(next); replaced || err == nil {
 			continue
-		}
-		if n := snap.Node(t.NodeID); n != nil && n.FeatureLevel() < cluster.FeatureDomains.Level {
-			err = fmt.Errorf("miniswarm on %s is too old to find the port of a domain: upgrade it, "+
-				"or write the domain as NAME:PORT", n.Description.Hostname)
 		}
 		return apierror.DomainUnservable.Mark(httpapi.InvalidArgumentf("%v", err))
 	}
@@ -348,15 +339,6 @@ func DomainNotes(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster.Se
 				notes = append(notes, leadsTo(now[i])+" from now on; requests fail unless the replicas listen there")
 			}
 		}
-	}
-	var tooOld []string
-	for n := range snap.Nodes() {
-		if n.FeatureLevel() < cluster.FeatureDomains.Level && n.Status.State != swarm.NodeStateUnknown {
-			tooOld = append(tooOld, nodename.Of(n))
-		}
-	}
-	if len(added) > 0 && len(tooOld) > 0 {
-		notes = append(notes, "miniswarm on "+simulate.List(tooOld)+" is too old to serve domains or to run their replicas")
 	}
 	return append(notes, DomainWarnings(snap, spec, old)...)
 }

@@ -15,9 +15,6 @@ import (
 // service under a new name. It is updated in place, so the update order, the failure action and the access restrictions
 // apply as in any other update.
 
-// FeatureRename is needed of a leader that renames a service.
-var FeatureRename = cluster.Feature{Level: 6, Name: "renaming a service"}
-
 // ShareDomain reports whether two specs have a name and path in common.
 func ShareDomain(a, b *swarm.ServiceSpec) bool {
 	ofB := domain.Of(b)

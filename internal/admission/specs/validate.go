@@ -80,9 +80,7 @@ func Validate(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.S
 // validateFeature lets a dry run refuse what the store would refuse.
 func validateFeature(snap *cluster.Snapshot, spec *swarm.ServiceSpec, current *cluster.Service) error {
 	f := cluster.FeatureOf(spec)
-	// An older leader would give such a container the engine, whatever else the service has used before.
-	discovers := cluster.OnlyDiscovers(spec.TaskTemplate.ContainerSpec)
-	if current != nil && cluster.FeatureOf(&current.Spec).Level >= f.Level && !discovers {
+	if current != nil && cluster.FeatureOf(&current.Spec).Level >= f.Level {
 		return nil
 	}
 	return snap.CheckFeature(f)

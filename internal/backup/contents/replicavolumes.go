@@ -71,7 +71,7 @@ func (p *Plan) addReplicaVolumes(snap *cluster.Snapshot, base use) (uses []use, 
 	for _, target := range p.facts.ReplicaPaths(s) {
 		if p.hasUnnamedData(snap, s, target) {
 			p.lack(s, target, "an anonymous volume or writable file is saved only after 'miniswarm stack deploy', on "+
-				"nodes with miniswarm "+cluster.FeatureAllData.Level.MinVersion()+" or later")
+				"nodes with miniswarm 0.8 or later")
 		}
 	}
 	return uses, written

@@ -96,10 +96,10 @@ func TaskErrorIn(why string) string {
 	return ""
 }
 
-// SetUpdate gives a copy of a service a new status of its update, with the details if the cluster stores them.
-func SetUpdate(snap *cluster.Snapshot, s *cluster.Service, status swarm.UpdateStatus, d cluster.UpdateDetails) {
+// SetUpdate gives a copy of a service a new status of its update, with its details.
+func SetUpdate(s *cluster.Service, status swarm.UpdateStatus, d cluster.UpdateDetails) {
 	s.UpdateStatus, s.UpdateDetails = &status, nil
-	if snap.StoresDetails() && status.StartedAt != nil {
+	if status.StartedAt != nil {
 		d.StartedAt = *status.StartedAt
 		s.UpdateDetails = &d
 	}

@@ -27,13 +27,6 @@ func TestCauseComesFromTheFieldOrTheStoredText(t *testing.T) {
 	}
 }
 
-func withLevel(level cluster.FeatureLevel) *cluster.Snapshot {
-	state, c := cluster.NewState(), &cluster.Cluster{FeatureLevel: level}
-	c.ID, c.Spec.Name = "c", cluster.ClusterName
-	state.Restore(c)
-	return state.Snapshot()
-}
-
 // These are the texts of 7eaade2a. Only add rows.
 func TestUpdateComesFromTheFieldOrTheStoredText(t *testing.T) {
 	const (
@@ -60,13 +53,13 @@ func TestUpdateComesFromTheFieldOrTheStoredText(t *testing.T) {
 		"rollback completed: update rolled back " + failed: {FailedTask: "t1", RolledBack: true, Why: failed},
 	} {
 		s := &cluster.Service{}
-		SetUpdate(withLevel(2), s, swarm.UpdateStatus{StartedAt: &began, Message: text}, want)
-		if got := UpdateOf(s); got != want || s.UpdateDetails != nil {
-			t.Errorf("level 2: %q says %+v, want %+v; stored: %+v", text, got, want, s.UpdateDetails)
+		s.UpdateStatus = &swarm.UpdateStatus{StartedAt: &began, Message: text}
+		if got := UpdateOf(s); got != want {
+			t.Errorf("%q says %+v, want %+v", text, got, want)
 		}
-		SetUpdate(withLevel(3), s, swarm.UpdateStatus{StartedAt: &began, Message: "other words"}, want)
+		SetUpdate(s, swarm.UpdateStatus{StartedAt: &began, Message: "other words"}, want)
 		if want.StartedAt = began; UpdateOf(s) != want {
-			t.Errorf("level 3: got %+v, want %+v", UpdateOf(s), want)
+			t.Errorf("got %+v, want %+v", UpdateOf(s), want)
 		}
 		for _, next := range []*swarm.UpdateStatus{nil, {}, {StartedAt: new(began.Add(time.Second))}} {
 			if s.UpdateStatus = next; UpdateOf(s) != (details{}) {

@@ -11,9 +11,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
-// FeatureRunningSince is needed of managers that store [cluster.Task.RunningSince].
-var FeatureRunningSince = cluster.Feature{Level: 9, Name: "recording when a task began to run"}
-
 // Reported returns when the task's latest status was stored, by the leader's clock if that is known.
 func Reported(t *cluster.Task) time.Time {
 	if t.AppliedAt.IsZero() {

@@ -46,20 +46,12 @@ func (p *planner) addProblems() {
 
 // lostSettings names the settings that the leader is too old for.
 func (f *facts) lostSettings() (problems []api.Problem) {
-	leader, services := f.leader.FeatureLevel, f.declared
-	if leader <= cluster.BaseFeatureLevel && versions.LessThan(f.apiVersion, "1.44") {
-		problems = lostSecurityOptions(services)
-	}
-	if leader <= cluster.BaseFeatureLevel {
-		problems = append(problems, lostAliases(services)...)
-	}
-	for _, spec := range services {
-		if needs := cluster.FeatureOf(&spec); needs.Level > max(leader, 9) { // older features have their own texts
-			tooOld := cluster.FeatureLevelError{Feature: needs, Nodes: []string{"the managers"}}
-			problems = append(problems, api.Problem{Kind: "service", Name: spec.Name, Message: tooOld.Error()})
+	for _, spec := range f.declared {
+		if err := checkLeaderLevel(f.leader.FeatureLevel, cluster.FeatureOf(&spec)); err != nil {
+			problems = append(problems, api.Problem{Kind: "service", Name: spec.Name, Message: err.Error()})
 		}
 	}
-	return slices.Concat(problems, lostDomains(leader, services), lostDiscovery(leader, services))
+	return problems
 }
 
 // The daemon's limits for the request that creates one object, and for the check of all services.
@@ -159,20 +151,6 @@ func (d *deployment) checkImages(ctx context.Context) error {
 	d.findUnavailableImages(ctx)
 	d.imageProblems = d.missingImages(ctx)
 	return ctx.Err()
-}
-
-// lostSecurityOptions names the services that an old leader would store less confined than written, if the request has
-// an API version below 1.44.
-func lostSecurityOptions(services []swarm.ServiceSpec) (problems []api.Problem) {
-	for _, spec := range services {
-		p := spec.TaskTemplate.ContainerSpec.Privileges
-		if p != nil && (p.NoNewPrivileges || p.Seccomp != nil && p.Seccomp.Mode == swarm.SeccompModeCustom) {
-			problems = append(problems, api.Problem{Kind: "service", Name: spec.Name, Message: "security_opt would " +
-				"be lost, and the service less confined than written: upgrade miniswarm on the managers, " +
-				"or deploy on a node with Docker Engine 25 or later"})
-		}
-	}
-	return problems
 }
 
 const tooLarge = "the content is too large"

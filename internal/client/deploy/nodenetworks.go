@@ -165,11 +165,10 @@ func (f *facts) whyNoNode(service, name string) error {
 		return fmt.Errorf("has the driver %s on %s, but services can join only bridge and overlay networks; "+
 			"use published ports or network_mode: host", others[0].Networks[name], others[0].Name)
 	case len(unasked) == len(f.networkNodes):
-		return fmt.Errorf("does not exist; create it with 'miniswarm network create' (a node's own bridge needs "+
-			"miniswarm %s or later, and deploy keys cannot use it)", cluster.FeatureNodeNetworks.Level.MinVersion())
+		return errors.New("does not exist; create it with 'miniswarm network create' (deploy keys cannot use " +
+			"a node's own bridge)")
 	case len(unasked) > 0:
-		text += fmt.Sprintf(" (not checked, because unreachable or older than %s: %s)",
-			cluster.FeatureNodeNetworks.Level.MinVersion(), nodeNames(unasked))
+		text += " (not checked, because unreachable: " + nodeNames(unasked) + ")"
 	}
 	return errors.New(text)
 }

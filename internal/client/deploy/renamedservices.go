@@ -11,7 +11,7 @@ import (
 // renamed lists the services that the files have renamed under their new names, so that they are updated instead of
 // being pruned and created. See [specs.Renames].
 func (f *facts) renamed() (deployed map[string]swarm.Service, oldNames map[string]string) {
-	if !f.Prune || f.leader.FeatureLevel < specs.FeatureRename.Level {
+	if !f.Prune {
 		return f.deployed, nil
 	}
 	var before []swarm.ServiceSpec

@@ -34,7 +34,7 @@ func (d *deployment) readWrittenData(ctx context.Context) {
 			continue
 		}
 		sameMounts := reflect.DeepEqual(old.Spec.TaskTemplate.ContainerSpec.Mounts, spec.TaskTemplate.ContainerSpec.Mounts)
-		if sameMounts && replicadata.ReplacementRisk(old.Spec, spec, !d.leader.ImplicitData) == "" {
+		if sameMounts && replicadata.ReplacementRisk(old.Spec, spec) == "" {
 			continue
 		}
 		targets, err := daemonclient.Read[[]string](ctx, d.env.Client(), api.AnonymousData, nil, old.ID)
@@ -52,7 +52,6 @@ func (p *planner) warnOfReplicaVolumes() {
 			p.warn("%s", warning)
 		}
 	}
-	hasOldNode := !p.leader.ImplicitData
 	for _, spec := range p.specs.Services {
 		old, isDeployed := p.deployed[spec.Name]
 		if !isDeployed {
@@ -63,10 +62,10 @@ func (p *planner) warnOfReplicaVolumes() {
 			has = "may have"
 		}
 		for _, target := range written.targets {
-			keepsWrites := !written.isAssumed && !hasOldNode && !replicadata.IsConfigFile(target)
+			keepsWrites := !written.isAssumed && !replicadata.IsConfigFile(target)
 			was, is := replicadata.MountAt(old.Spec, target), replicadata.MountAt(spec, target)
 			isWithheld := keepsWrites && replicadata.IsEditedFile(was, is)
-			risk := replicadata.Risk(old.Spec, spec, target, hasOldNode)
+			risk := replicadata.Risk(old.Spec, spec, target)
 			text := fmt.Sprintf("%s %s data that tasks wrote, %s", target, has, risk)
 			switch located := p.stack.VolumeError(p.key(spec.Name), target, text); {
 			case isWithheld && filekind.IsAuthored(target):

@@ -25,22 +25,20 @@ func TestReplicaVolumeRisk(t *testing.T) {
 	startFirst.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
 	pinned.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==b"}}
 	for i, tc := range []struct {
-		old, next  swarm.ServiceSpec
-		hasOldNode bool
-		want       string
+		old, next swarm.ServiceSpec
+		want      string
 	}{
-		{with(), with(mount.Mount{Type: mount.TypeVolume, Target: "/data/"}), false, ""},
-		{with(), with(mount.Mount{Type: mount.TypeVolume, Source: "db", Target: "/data/"}), false, "changed mount"},
-		{file("1"), file("1"), false, ""},
-		{file("1"), file("2"), false, "NOT deployed"},
-		{file("1"), file("2"), true, "upgrade them"},
-		{with(), startFirst, false, "only a copy"},
-		{with(), pinned, false, "new constraints"},
-		{with(), larger, false, "reservations"},
-		{larger, with(), false, ""},
-		{pinned, with(), false, ""},
+		{with(), with(mount.Mount{Type: mount.TypeVolume, Target: "/data/"}), ""},
+		{with(), with(mount.Mount{Type: mount.TypeVolume, Source: "db", Target: "/data/"}), "changed mount"},
+		{file("1"), file("1"), ""},
+		{file("1"), file("2"), "NOT deployed"},
+		{with(), startFirst, "only a copy"},
+		{with(), pinned, "new constraints"},
+		{with(), larger, "reservations"},
+		{larger, with(), ""},
+		{pinned, with(), ""},
 	} {
-		got := replicadata.Risk(tc.old, tc.next, "/data", tc.hasOldNode)
+		got := replicadata.Risk(tc.old, tc.next, "/data")
 		if !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
 			t.Errorf("case %d: got %q, want %q", i, got, tc.want)
 		}

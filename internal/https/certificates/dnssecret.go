@@ -24,7 +24,7 @@ type dnsProvider struct{ setting, name, secret, secretID string }
 func providerOf(snap *cluster.Snapshot, setting string) dnsProvider {
 	name, secret, _ := strings.Cut(setting, ":")
 	v, ok := contentversions.Current(snap, cluster.KindSecret, secret)
-	if !ok || v.Stack() != "" || snap.CheckFeature(cluster.FeatureDNSChallenge) != nil {
+	if !ok || v.Stack() != "" {
 		return dnsProvider{}
 	}
 	return dnsProvider{setting, name, secret, v.ID}

@@ -68,14 +68,6 @@ func Warnings(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]str
 		}
 	}
 	warnings = append(warnings, openPathsBeside(snap, spec)...)
-	warnings = append(warnings, ignoredOptions(snap, spec)...)
-	if nodes := nodesWithout(snap, cluster.FeatureDomainRules); nodes != "" && cluster.HasDomainRules(spec.Labels) {
-		warn("miniswarm on %s is too old for the rules of service %s: such a node ignores them, "+
-			"and returns 503 for a domain with basic auth or an IP allowlist; upgrade it", nodes, spec.Name)
-	}
-	if err := snap.CheckFeature(cluster.FeatureDomainRules); err != nil && cluster.HasGuardedDomain(spec.Labels) {
-		warn("the domains of service %s are open to everyone while an older manager is the leader: %v", spec.Name, err)
-	}
 	return slices.Compact(warnings)
 }
 

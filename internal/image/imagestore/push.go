@@ -40,9 +40,6 @@ func (s *Store) checkPush(push string, blobs ...cluster.Blob) error {
 	if push == "" || len(push) > maxPushID {
 		return apierror.BadRequest("the id of a push must have 1 to %d characters", maxPushID)
 	}
-	if err := s.cfg.State.Snapshot().CheckFeature(cluster.FeatureImages); err != nil {
-		return err
-	}
 	return checkBlobs(blobs...)
 }
 

@@ -22,7 +22,6 @@ func Record(snap *cluster.Snapshot, pushed cluster.Image, names []string, now ti
 	txn := &cluster.Txn{Time: now, Guards: []cluster.Guard{{Kind: cluster.KindImage, Index: snap.Index()}}}
 	named := func(n cluster.ImageName) bool { return slices.Contains(names, n.Name) }
 	pushed.Pushed, pushed.Names = now, nil
-	pushed.ForDeployment = pushed.ForDeployment && snap.CheckFeature(cluster.FeatureDeploymentImages) == nil
 	if old := snap.Image(pushed.ID); old != nil {
 		pushed.RegistryDigests = slices.Concat(pushed.RegistryDigests, old.RegistryDigests)
 	}

@@ -123,7 +123,7 @@ func (m *Member) addTask(snap *cluster.Snapshot, t *cluster.Task, now time.Time)
 	case !hasStarted:
 		m.Changing = true
 	default:
-		m.addContainer(t, before, listens(t, node), now)
+		m.addContainer(t, before, listens(t), now)
 	}
 }
 
@@ -171,18 +171,14 @@ func (m Member) trial(t, before *cluster.Task) (start time.Time, period time.Dur
 }
 
 // listens reports whether the container of a starting or running task listens, as far as its node tells.
-func listens(t *cluster.Task, node *cluster.Node) bool {
+func listens(t *cluster.Task) bool {
 	switch {
 	case t.Running(): // after a rollback or a move, a slow task runs anyway, and names its closed port
 		return t.Status.Err == "" || statuscode.CauseOf(t) != cluster.CauseReadyTimeout
 	case statuscode.CauseOf(t) == cluster.CauseReadyTimeout: // it has failed, but is left running
 		return false
-	case node.FeatureLevel() >= cluster.FeatureListensUnhealthy.Level:
-		return statuscode.IsUnhealthyListener(t)
 	}
-	// An older node reports a process while it waits for ports, and nothing while it waits for a health check.
-	c := t.Status.ContainerStatus
-	return c == nil || c.PID == 0
+	return statuscode.IsUnhealthyListener(t)
 }
 
 // Paused reports whether the member's update or rollback is paused.

@@ -19,13 +19,9 @@ import (
 // a label of its own would make them refuse a deploy key's changes.
 func HTTPWord(port uint32) string { return strconv.Itoa(int(port)) + "/http" }
 
-// FeatureHTTPPorts is needed of nodes that probe HTTP ports, and of managers that find them in a baseline.
-var FeatureHTTPPorts = cluster.Feature{Level: 8, Name: "checking a published HTTP port"}
-
 // ProbesPorts reports whether a node can probe the HTTP ports of its tasks now. n may be nil.
 func ProbesPorts(n *cluster.Node) bool {
-	return n != nil && n.Status.State == swarm.NodeStateReady && !n.NoDataPlane &&
-		n.FeatureLevel() >= FeatureHTTPPorts.Level
+	return n != nil && n.Status.State == swarm.NodeStateReady && !n.NoDataPlane && !n.TooOld()
 }
 
 // Sites returns the domains and the published HTTP ports of a service.

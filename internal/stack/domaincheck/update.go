@@ -57,7 +57,7 @@ func Open(snap *cluster.Snapshot, old, next *cluster.Service, before map[string]
 	if !endsPause && !startsNewVersion && !Changes(old.Spec, next.Spec) {
 		return old.DomainCheck
 	}
-	if domains, _ := Of(snap, next).Domains(); len(domains) == 0 || snap.CheckFeature(cluster.FeatureDomainStatus) != nil {
+	if domains, _ := Of(snap, next).Domains(); len(domains) == 0 {
 		return nil
 	}
 	if outcome.IsStopped(&next.Spec) { // as after scaling to 0, errors are the user's choice
@@ -167,7 +167,7 @@ func Fail(snap *cluster.Snapshot, svc *cluster.Service, reason string, now time.
 	failed := act(snap, svc, why)
 	details := statuscode.UpdateOf(failed)
 	details.BrokeDomain = true
-	statuscode.SetUpdate(snap, failed, *failed.UpdateStatus, details)
+	statuscode.SetUpdate(failed, *failed.UpdateStatus, details)
 	return failed
 }
 

@@ -200,12 +200,6 @@ func (a *assigner) form(c candidate) {
 	if c.reason == "" {
 		return
 	}
-	if err := a.snap.CheckFeature(cluster.FeaturePlacementGroups); err != nil {
-		if len(c.members) > 1 && a.snap.Len(cluster.KindNode) > 1 {
-			a.warn(c.members[0], "%s may run on different nodes: %v", c, err)
-		}
-		return
-	}
 	node, obstacle := a.place(c)
 	if m := c.members[0]; obstacle != "" && len(c.members) == 1 && m.isPinned() {
 		a.refuse(m.name(), "would start without some of its data: %s", obstacle)

@@ -63,8 +63,6 @@ type decision struct {
 type nodesBySource struct {
 	// lack has no drained nodes, because no task needs the source there.
 	have, lack, unreachable []*api.NodeSources
-	// old are those of have and unreachable that can use only a bind mount.
-	old []*api.NodeSources
 	// excluded have the source, and do not meet the constraints.
 	excluded []*api.NodeSources
 }
@@ -108,7 +106,7 @@ func (x *decider) decide(b *bind) decision {
 		return decision{}
 	case isMovedData && isContent:
 		return x.decideMoved(b)
-	case isContent && x.SendAlways && x.Unsupported == "", isContent && wasSent && !wasBound:
+	case isContent && x.SendAlways, isContent && wasSent && !wasBound:
 		return x.send(b)
 	case wasBound && (!isContent || len(at.have)+len(at.unreachable) > 0):
 		return decision{}
@@ -136,10 +134,6 @@ func (x *decider) decide(b *bind) decision {
 	}
 	switch {
 	case d.fate == stays || wasSent:
-	case x.Unsupported != "":
-		return decision{why: x.Unsupported}
-	case len(at.old) > 0:
-		return decision{why: "miniswarm on " + names(at.old) + " is too old for anything else; upgrade it there"}
 	}
 	return d
 }
@@ -329,9 +323,6 @@ func (x *decider) holdersOf(b *bind) (at nodesBySource) {
 			at.have = append(at.have, n)
 		case !n.Drained:
 			at.lack = append(at.lack, n)
-		}
-		if n.Old && !lacks && !n.Drained {
-			at.old = append(at.old, n)
 		}
 	}
 	return at

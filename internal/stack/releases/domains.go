@@ -50,7 +50,7 @@ func (s *Stack) owed() map[string]int {
 	owed := make(map[string]int)
 	if len(s.history) > 0 && len(s.stored) > 0 {
 		last := s.stored[len(s.stored)-1]
-		servicesWatch := last.State == cluster.ReleaseFailed && s.snap.CheckFeature(cluster.FeatureDomainStatus) == nil
+		servicesWatch := last.State == cluster.ReleaseFailed
 		if !servicesWatch || BrokeDomain(last) && s.RunsNewest() {
 			maps.Copy(owed, last.Expected)
 		}
@@ -67,9 +67,6 @@ func (s *Stack) owed() map[string]int {
 
 // expected returns [cluster.Release.Expected] for a release that begins. before is nil if it undoes the newest one.
 func (s *Stack) expected(before map[string]int) map[string]int {
-	if s.snap.CheckFeature(cluster.FeatureDomainCheck) != nil {
-		return nil
-	}
 	if last := s.newest(); before == nil && last != nil {
 		before = last.Expected
 	}
@@ -169,11 +166,6 @@ func (s *Stack) sitesOutcome(r *cluster.Release) api.ReleaseOutcome {
 	check := s.domainCheck(r.Expected)
 	check.Required = s.firstSites(r)
 	result := check.Evaluate(s.Probes)
-	if err := s.snap.CheckFeature(cluster.FeatureDomainCheck); err != nil && len(result.Open) > 0 {
-		return api.ReleaseOutcome{
-			State: cluster.ReleaseSucceeded, Warnings: []string{"the domains went unchecked: " + err.Error()},
-		}
-	}
 	if name := s.leavesStopped(); name != "" && result.State == cluster.ReleaseFailed {
 		warning := result.Reason + "; it has been broken since " + name + " was scaled to 0"
 		failing := slices.Concat(result.Broken, result.Failing)
@@ -213,7 +205,7 @@ func (s *Stack) informServices(r *cluster.Release) {
 // that it has changed take their failure action. In any case they watch the domains until these work.
 func (s *Stack) passFailureOn(r *cluster.Release) {
 	domains, _ := s.Domains()
-	if len(domains) == 0 || s.snap.CheckFeature(cluster.FeatureDomainStatus) != nil {
+	if len(domains) == 0 {
 		return
 	}
 	good := cmp.Or(lastSuccess(s.history), &cluster.Release{})

@@ -78,7 +78,7 @@ func (s *Stack) withLateFailure(r *cluster.Release) *cluster.Release {
 		failed.Reason = shortened("service " + svc.Spec.Name + " failed after the deployment: " + why)
 		policy := svc.Spec.TaskTemplate.RestartPolicy
 		isRetried := policy == nil || policy.Condition != swarm.RestartPolicyConditionNone
-		if isRetried && s.snap.CheckFeature(cluster.FeatureRetriedMigration) == nil {
+		if isRetried {
 			failed.RetriedMigration = svc.Spec.Name
 		}
 		if isAssumed {
@@ -104,7 +104,7 @@ func (s *Stack) lateFailure(r *cluster.Release, svc *cluster.Service) (t *cluste
 	switch {
 	case outcome.IsStep(s.snap, svc) && crashedInRelease():
 		return crashed, false
-	case !s.mayStillMigrate(r, svc), !s.storesRoles(): // without the record, a rollback would skip r without asking
+	case !s.mayStillMigrate(r, svc):
 		return nil, false
 	case crashedInRelease(), s.roleIn(r, svc.Spec.Name) == roleMigration:
 		return cmp.Or(crashed, givenUp), true

@@ -23,7 +23,7 @@ func (s *Stack) notesAfter(r *cluster.Release, report api.ReleaseReport) []strin
 	isDetached := report.State == cluster.ReleaseInterrupted && report.Written
 	isComplete := report.State == cluster.ReleaseSucceeded || isDetached
 	isRollback := r.Restores != 0 // it reads no files, and prints no table
-	if !isComplete || isRollback || s.snap.CheckFeature(cluster.FeatureNotes) != nil {
+	if !isComplete || isRollback {
 		return r.Notes
 	}
 	var notes []string

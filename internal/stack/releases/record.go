@@ -33,13 +33,7 @@ func (s *Stack) Begin(req api.BeginRequest, ids cluster.IDs) api.Release {
 	s.closeNewest()
 	s.recordFound(ids)
 	r := s.next(ids)
-	r.State, r.Once = cluster.ReleaseDeploying, req.Once
-	if s.snap.CheckFeature(cluster.FeatureReleaseOrder) == nil {
-		r.DependsOn = req.DependsOn
-	}
-	if s.snap.CheckFeature(cluster.FeatureBaselines) == nil {
-		r.Deploys = req.Services
-	}
+	r.State, r.Once, r.DependsOn, r.Deploys = cluster.ReleaseDeploying, req.Once, req.DependsOn, req.Services
 	s.capture(r)
 	s.push(r)
 	return viewOf(r)

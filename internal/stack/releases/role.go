@@ -94,12 +94,12 @@ func (s *Stack) hasExited(r *cluster.Release, version *cluster.Service) bool {
 	return false
 }
 
-// mayHaveRunLong reports whether a version may have outlasted its ready timeout. Older managers do not record that.
+// mayHaveRunLong reports whether a version may have outlasted its ready timeout.
 func (s *Stack) mayHaveRunLong(version *cluster.Service) bool {
 	isRecorded := slices.ContainsFunc(s.history, func(r *cluster.Release) bool {
 		return slices.Contains(r.LongRunning, version.Spec.Name) && hasVersion(r, version)
 	})
-	return isRecorded || !s.storesRoles() || s.endedLate(version)
+	return isRecorded || s.endedLate(version)
 }
 
 // endedLate reports whether a task of a version has ended more than its ready timeout after it was created.
@@ -117,10 +117,6 @@ func (s *Stack) endedLate(version *cluster.Service) bool {
 	return false
 }
 
-func (s *Stack) storesRoles() bool {
-	return s.snap.CheckFeature(cluster.FeatureAssumedMigration) == nil
-}
-
 // recordRoles stores in the releases what their possible migrations have done since, because the task history is short.
 func (s *Stack) recordRoles() {
 	for _, svc := range s.services {
@@ -135,7 +131,7 @@ func (s *Stack) recordRoles() {
 			case completes && s.mayStillMigrate(r, svc):
 				s.history[i] = new(*r)
 				s.history[i].Once = withName(r.Once, name)
-			case outlasts && s.mayStillMigrate(r, svc) && s.storesRoles():
+			case outlasts && s.mayStillMigrate(r, svc):
 				s.history[i] = new(*r)
 				s.history[i].LongRunning = withName(r.LongRunning, name)
 			}

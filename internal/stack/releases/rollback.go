@@ -64,7 +64,7 @@ func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.Rollback
 	r.Restores, r.State, r.Written = to.Number, cluster.ReleaseRollingOut, true
 	r.Once, r.DependsOn = b.migrations, to.DependsOn
 	r.Expected = s.expectedOfRollback(to, r.Expected)
-	r.OnFailure = req.Undo != "" && s.snap.CheckFeature(cluster.FeatureOnFailure) == nil
+	r.OnFailure = req.Undo != ""
 	if req.InOrder { // a command waits, and reports
 		r.State = cluster.ReleaseDeploying
 	}

@@ -69,7 +69,7 @@ func (s *Stack) resultIn(r *cluster.Release, svc *cluster.Service, rollout outco
 // not succeed is left out, or repeating that release would pass.
 func (s *Stack) failing() map[string]int {
 	last := s.newest()
-	if last == nil || s.snap.CheckFeature(cluster.FeatureExistingProblems) != nil {
+	if last == nil {
 		return nil
 	}
 	failing := make(map[string]int)
@@ -133,7 +133,7 @@ func (s *Stack) failCrashedUpdates(r *cluster.Release) (acted bool) {
 			failed := orchestrator.FailUpdate(s.snap, svc, statuscode.TaskFailed.Text(result.Crashed))
 			details := statuscode.UpdateOf(failed)
 			details.FailedTask = result.Crashed
-			statuscode.SetUpdate(s.snap, failed, *failed.UpdateStatus, details)
+			statuscode.SetUpdate(failed, *failed.UpdateStatus, details)
 			s.changes, acted = append(s.changes, cluster.UpdateOf(failed)), true
 		}
 	}

@@ -13,7 +13,7 @@ const maxWithheld = 32
 
 // addWithheld returns the withheld edits of a release with those of a later report, which replace any of their volume.
 func (s *Stack) addWithheld(stored, reported []cluster.WithheldEdit) []cluster.WithheldEdit {
-	if len(reported) == 0 || s.snap.CheckFeature(cluster.FeatureWithheldEdits) != nil {
+	if len(reported) == 0 {
 		return stored
 	}
 	all := slices.Clone(stored)

@@ -56,8 +56,7 @@ func askProxy(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, p
 	}
 	notProbed := slices.Repeat([]int{outcome.NotProbed}, len(probe.Domains))
 	nodes := slices.DeleteFunc(slices.Collect(snap.Nodes()), func(n *cluster.Node) bool {
-		return n.Status.State != swarm.NodeStateReady || n.NoDataPlane ||
-			n.FeatureLevel() < cluster.FeatureDomainCheck.Level
+		return n.Status.State != swarm.NodeStateReady || n.NoDataPlane || n.TooOld()
 	})
 	if len(nodes) == 0 {
 		return notProbed, errors.New("no node with a proxy is ready")

@@ -70,8 +70,6 @@ func (j *job) ask(ctx context.Context, l Leader, snap *cluster.Snapshot, name st
 	info, err := nodes.InspectPath(ctx, j.node, p, j.force)
 	switch {
 	case !info.Directory.Known:
-	case snap.Node(j.node).FeatureLevel() < cluster.FeatureAllData.Level:
-		info.Unsupported = p.TooOld()
 	case j.verb != "import":
 		info.Unsupported, info.Free = cmp.Or(info.Unsupported, info.Directory.CannotRead), info.Directory.EngineFree
 	case info.Empty && !j.force: // for a volume with data, the advice is --force

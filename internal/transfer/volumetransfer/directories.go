@@ -41,23 +41,6 @@ func (p *preflight) dataText(volumes ...string) string {
 	return strings.Join(parts, " and ")
 }
 
-// checkVersions refuses a transfer of host data that one of the nodes, or a manager, is too old for.
-func (p *preflight) checkVersions(volume string, kind cluster.TransferKind, nodes ...string) error {
-	path, ok := volumecopy.FindHostPath(p.snap, volume)
-	if worksIn07 := path.Created && kind == cluster.TransferMove; !ok || worksIn07 {
-		return nil
-	}
-	for _, node := range nodes {
-		if p.snap.Node(node).FeatureLevel() < cluster.FeatureAllData.Level {
-			return apierror.Conflict("on %s, %s", p.name(node), path.TooOld())
-		}
-	}
-	if err := p.snap.CheckFeature(cluster.FeatureAllData); err != nil {
-		return apierror.Conflict("%v", err)
-	}
-	return nil
-}
-
 // isLeftOut reports whether a volume is host data that its services exclude from backups. It may be a media library,
 // so it is only transferred by a command that names it.
 func (p *preflight) isLeftOut(volume string) (isExcluded bool) {
@@ -141,8 +124,6 @@ func (p *preflight) notePath(path volumecopy.HostPath, to string, kind cluster.T
 	switch {
 	case staysInPlace || !v.OutdatedOn(to):
 		p.notef("Volume %s is the %s, which has the same path on %s.", path.Volume, path, p.name(to))
-	case path.Created && !p.setsAside(to):
-		p.notef("Volume %s is the %s. The move replaces its outdated files on %s.", path.Volume, path, p.name(to))
 	default:
 		p.notef("Volume %s is the %s. If you created the outdated one on %s, or it may have writes of its own, it is "+
 			"kept as %s.", path.Volume, path, p.name(to), path.KeptAs("TIME"))

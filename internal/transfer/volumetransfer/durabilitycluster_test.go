@@ -67,7 +67,7 @@ func newDataCluster(t *testing.T, seed uint64, dir string, totals map[string]int
 		return c.nodes[id].listener.Load().Dial(ctx, "", "")
 	}
 	c.startLeader()
-	settings := &cluster.Cluster{FeatureLevel: cluster.FeatureAllData.Level}
+	settings := &cluster.Cluster{FeatureLevel: cluster.CurrentFeatureLevel}
 	settings.ID, settings.Spec.Name = "cluster", cluster.ClusterName
 	settings.Spec.Orchestration.TaskHistoryRetentionLimit = new(pick[int64](c, 0, 1, 5))
 	c.commit(cluster.CreateOf(settings), cluster.CreateOf(&cluster.Release{ID: "release", Stack: stackName}))

@@ -13,9 +13,6 @@ import (
 
 // This file applies the rule of [replicadata.Expiring] to each node.
 
-// featureSetAside is in the nodes that set replaced data aside, and count how long it is unused.
-var featureSetAside = cluster.Feature{Level: 8, Name: "setting data aside"}
-
 const (
 	expiryInterval = 20 * time.Second
 	expiryTimeout  = 5 * time.Minute
@@ -76,7 +73,7 @@ func (c *Carrier) expireOn(ctx context.Context, snap *cluster.Snapshot, n *clust
 			needed = append(needed, v.Name)
 		}
 	}
-	if len(needed)+len(adopted)+unneeded == 0 || n.FeatureLevel() < featureSetAside.Level {
+	if len(needed)+len(adopted)+unneeded == 0 || n.TooOld() {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, expiryTimeout)

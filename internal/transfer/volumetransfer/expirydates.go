@@ -14,7 +14,7 @@ import (
 // recordExpiries returns the changes that keep the stored dates up to date.
 func recordExpiries(snap *cluster.Snapshot, byNode map[string]*nodeExpiry, now time.Time) (changes []cluster.Change) {
 	names := replicaVolumes(snap)
-	if len(names) == 0 || snap.CheckFeature(cluster.FeatureAllData) != nil {
+	if len(names) == 0 {
 		return nil
 	}
 	byName := make(map[string][]volumelist.Entry)

@@ -135,9 +135,6 @@ func (p *preflight) checkMoveTarget(c volumeSet, to string) (free int64, err err
 	if slices.Contains(p.draining, to) {
 		return 0, apierror.Conflict("%s is being drained; choose another node, or interrupt that command", p.name(to))
 	}
-	if err := p.checkReplicaVolumes(c, to); err != nil {
-		return 0, err
-	}
 	if err := p.checkBindSources(c, to); err != nil {
 		return 0, err
 	}
@@ -149,9 +146,6 @@ func (p *preflight) checkMoveTarget(c volumeSet, to string) (free int64, err err
 			return 0, apierror.Conflict("%[1]s has a volume %[2]s of its own; choose another node, or, if its data "+
 				"is not needed, run 'miniswarm volume rm %[2]s --node %[1]s' first", p.name(to), name)
 		}
-		if err := p.checkKeepsLastWrites(name, to); err != nil {
-			return 0, err
-		}
 		if standby := standbyOn(p.snap.Volume(name), to); standby != nil && standby.From == c.from { // the move ends it
 			if err := p.checkStandby(c, name, to); err != nil {
 				return 0, err
@@ -162,32 +156,6 @@ func (p *preflight) checkMoveTarget(c volumeSet, to string) (free int64, err err
 		return 0, err
 	}
 	return p.checkSpace(c, to, cluster.TransferMove)
-}
-
-func (p *preflight) setsAside(node string) bool {
-	return p.snap.Node(node).FeatureLevel() >= featureSetAside.Level
-}
-
-// checkKeepsLastWrites refuses an older node that would delete what a recent failover has left on it.
-func (p *preflight) checkKeepsLastWrites(volume, to string) error {
-	v := p.snap.Volume(volume)
-	path, _ := volumecopy.FindHostPath(p.snap, volume)
-	keepsThem := p.setsAside(to) || path.IsUsers()
-	if info, _ := p.inspect(to, volume); keepsThem || !v.OutdatedOn(to) || info.Empty {
-		return nil
-	}
-	for _, t := range slices.Backward(v.Ended) {
-		switch {
-		case t.From != to || t.Error != "":
-		case t.Kind == cluster.TransferMove:
-			return nil
-		case t.Kind == cluster.TransferRestore:
-			return apierror.Conflict("miniswarm on %s would delete what was written to volume %s before the failover; "+
-				"upgrade it to %s or later, or export and remove its outdated copy",
-				p.name(to), volume, featureSetAside.Level.MinVersion())
-		}
-	}
-	return nil
 }
 
 // occupied reports whether the node has current data under the name, or a replica that is about to write some.
@@ -235,17 +203,15 @@ func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string,
 		replaces := !isInPlace && p.snap.Volume(name).OutdatedOn(to)
 		switch path, isHostData := volumecopy.FindHostPath(p.snap, name); {
 		case p.brief && !replaces:
-		case p.brief && p.setsAside(to):
+		case p.brief:
 			p.notef("Outdated data on %s is set aside if it may have writes of its own, or is a path that you created. "+
 				"'miniswarm doctor' then lists it.", p.name(to))
 		case isHostData:
 			p.notePath(path, to, kind)
-		case replaces && p.setsAside(to) && !p.dry: // nothing is lost, and doctor lists what is kept
-		case replaces && p.setsAside(to):
+		case replaces && !p.dry: // nothing is lost, and doctor lists what is kept
+		case replaces:
 			p.notef("If outdated data on %s may have writes of its own, it is kept as volume %s, "+
 				"which 'miniswarm doctor' then lists.", p.name(to), replicadata.NameBeforeMove("NAME", "ID"))
-		case replaces:
-			p.notef("The move replaces the outdated data of %s on %s.", name, p.name(to))
 		}
 	}
 	for _, u := range c.users {

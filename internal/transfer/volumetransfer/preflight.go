@@ -28,9 +28,6 @@ import (
 // one that is bound to fail is rejected before any replica stops. An accepted transfer is stored in Raft, and the
 // leader's [Carrier] runs it. A user is a replica or job with data in a volume (users.go).
 
-// feature is what managers must know to store a transfer.
-var feature = cluster.Feature{Level: 2, Name: "moving or copying a volume"}
-
 // preflight checks one request against one snapshot, and collects the changes and the response.
 type preflight struct {
 	snap  *cluster.Snapshot
@@ -96,9 +93,6 @@ func (c *Carrier) request(ctx context.Context, dry bool, plan func(*preflight) e
 		p = newPreflight(snap)
 		if err := plan(p); err != nil || len(p.changed) == 0 {
 			return &cluster.Txn{}, err
-		}
-		if err := snap.CheckFeature(feature); err != nil {
-			return nil, apierror.Conflict("%v", err)
 		}
 		return p.txn(), nil
 	}
@@ -332,9 +326,6 @@ func (p *preflight) measure(volume, from string, all []user) (c volumeSet, err e
 func (p *preflight) checkSpace(c volumeSet, to string, kind cluster.TransferKind) (free int64, err error) {
 	needed, left := map[uint64]int64{}, map[uint64]int64{} // by file system
 	for _, name := range c.volumes {
-		if err := p.checkVersions(name, kind, c.from, to); err != nil {
-			return 0, err
-		}
 		there, err := p.inspect(to, name)
 		if err != nil {
 			return 0, err

@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -60,23 +59,6 @@ func (p *preflight) failsOverWithout(users []user, volume string) bool {
 	return isReplicaVolume && !slices.ContainsFunc(users, func(u user) bool {
 		return slices.Contains(volumeplace.Pins(p.snap, u.service, u.task), volume)
 	})
-}
-
-// checkReplicaVolumes refuses a target that would not mount them, and managers that would not stop their replicas.
-func (p *preflight) checkReplicaVolumes(c volumeSet, to string) error {
-	for _, name := range c.volumes {
-		if _, ok := replicadata.Parse(name); !ok {
-			continue
-		}
-		if !replicadata.AreNamedOn(p.snap.Node(to)) {
-			return apierror.Conflict("miniswarm on %s is too old to use volume %s; upgrade it to %s or later",
-				p.name(to), name, cluster.FeatureAllData.Level.MinVersion())
-		}
-		if err := p.snap.CheckFeature(cluster.FeatureAllData); err != nil {
-			return apierror.Conflict("cannot move volume %s: %v", name, err)
-		}
-	}
-	return nil
 }
 
 // noteOldSource names the data that a replica loses by leaving a node of 0.7.

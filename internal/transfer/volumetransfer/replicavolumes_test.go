@@ -56,7 +56,7 @@ func withRedis(t *testing.T, waits, written bool, test func(w *world, volume str
 		}
 		w.do(func() {
 			c := *w.state.Snapshot().Cluster()
-			c.FeatureLevel, w.unwritten = cluster.FeatureAllData.Level, !written
+			c.FeatureLevel, w.unwritten = cluster.CurrentFeatureLevel, !written
 			c.Spec.Orchestration.TaskHistoryRetentionLimit = new(int64(0))
 			w.must(cluster.UpdateOf(&c), cluster.CreateOf(&cluster.Release{ID: "r", Stack: "app"}))
 		})

@@ -160,9 +160,6 @@ func (p *preflight) beginRestore(c volumeSet, to string, own, force bool) error 
 		case taken:
 			p.notef("The data that %s has in volume %s now is replaced.", p.name(to), name)
 		}
-		if err := p.checkKeepsLastWrites(name, to); err != nil && !found.inPlace && !force {
-			return err
-		}
 		if found.transfer != "" && !slices.Contains(moments, found.transfer) {
 			moments = append(moments, found.transfer)
 		}

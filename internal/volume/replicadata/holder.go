@@ -129,11 +129,7 @@ func Assign(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, slot []
 			return
 		}
 	}
-	// Only data that is left behind is worth raising the cluster's feature level.
-	mayRaise := holder != nil && snap.CheckFeature(cluster.FeatureAllData) == nil
-	if mayRaise || snap.FeatureLevel() >= cluster.FeatureAllData.Level {
-		t.DataID = t.ID
-	}
+	t.DataID = t.ID
 }
 
 // isOn reports whether a node has the holder's data. An import, or a machine that joins again, can bring it to a node

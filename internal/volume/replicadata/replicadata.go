@@ -16,9 +16,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// Feature is needed to pass such data on to the next task. Only from [cluster.FeatureAllData] on is it a named volume.
-var Feature = cluster.Feature{Level: 6, Name: "keeping anonymous volumes"}
-
 // Labels of a task.
 const (
 	// LabelPaths lists the container paths of the task's replica volumes, and LabelWritten those that were written to.
@@ -68,7 +65,7 @@ func HasReleases(snap *cluster.Snapshot, s *cluster.Service) bool {
 
 // WaitsByDefault returns [cluster.Service.WaitsForData] for a service that is being created. A leader of 0.10 needs it.
 func WaitsByDefault(snap *cluster.Snapshot, s *cluster.Service) bool {
-	return HasReleases(snap, s) && snap.CheckFeature(cluster.FeatureAllData) == nil
+	return HasReleases(snap, s)
 }
 
 // IsSingle reports whether a service is meant to have at most one replica.
@@ -141,19 +138,9 @@ func WithPaths(labels map[string]string, paths, written []string) map[string]str
 	return out
 }
 
-// Supported reports whether all nodes have [Feature].
-func Supported(snap *cluster.Snapshot) bool {
-	for n := range snap.Nodes() {
-		if n.FeatureLevel() < Feature.Level {
-			return false
-		}
-	}
-	return true
-}
-
 // AreNamedOn reports whether a node keeps replica volumes under their names. n may be nil.
 func AreNamedOn(n *cluster.Node) bool {
-	return n != nil && n.FeatureLevel() >= cluster.FeatureAllData.Level
+	return n != nil && n.FeatureLevel() >= 7
 }
 
 // IsProtected reports whether what a task writes to anonymous volumes and writable files outlasts it as volumes.

@@ -46,7 +46,7 @@ func MountAt(spec swarm.ServiceSpec, target string) mount.Mount {
 }
 
 // Risk says what an update means for the data at a path, "" if the data is simply passed on.
-func Risk(old, next swarm.ServiceSpec, target string, hasOldNode bool) string {
+func Risk(old, next swarm.ServiceSpec, target string) string {
 	was, is := MountAt(old, target), MountAt(next, target)
 	_, adopts := Parse(is.Source)
 	switch {
@@ -57,18 +57,15 @@ func Risk(old, next swarm.ServiceSpec, target string, hasOldNode bool) string {
 			", and 'miniswarm volume export' and 'volume import' copy it to another volume"
 	case IsEditedFile(was, is) && IsConfigFile(target):
 		return "which your edit of this config file replaces; their last version stays " + staysOutdated
-	case IsEditedFile(was, is) && hasOldNode:
-		return "so the project's changed file is NOT deployed, except on nodes older than " +
-			Feature.Level.MinVersion() + ", where it replaces the data; upgrade them first"
 	case IsEditedFile(was, is):
 		return "so the project's changed file is NOT deployed; to replace the data, mount the file with :ro, or " +
 			"remove its volume while the service is scaled to 0, which deletes what tasks wrote"
 	}
-	return ReplacementRisk(old, next, hasOldNode)
+	return ReplacementRisk(old, next)
 }
 
 // ReplacementRisk says why a new task may not get all data of the old one, "" if it does.
-func ReplacementRisk(old, next swarm.ServiceSpec, hasOldNode bool) string {
+func ReplacementRisk(old, next swarm.ServiceSpec) string {
 	constraints := func(s swarm.ServiceSpec) []string {
 		if p := s.TaskTemplate.Placement; p != nil {
 			return p.Constraints
@@ -77,9 +74,6 @@ func ReplacementRisk(old, next swarm.ServiceSpec, hasOldNode bool) string {
 	}
 	isNew := func(c string) bool { return !slices.Contains(constraints(old), c) }
 	switch {
-	case hasOldNode:
-		return "which a replaced replica may lose until all nodes run miniswarm " + Feature.Level.MinVersion() +
-			"; upgrade them first"
 	case next.Mode.Global == nil && (slices.ContainsFunc(constraints(next), isNew) || reservesMore(old, next)):
 		return "which does not follow if the new constraints or reservations move the replica; to take it along, " +
 			"run 'miniswarm volume move' first"
@@ -116,7 +110,7 @@ func RollbackWarnings(snap *cluster.Snapshot, svc *cluster.Service, to swarm.Ser
 		}
 	}
 	for _, target := range WrittenPaths(snap, svc) {
-		risk := Risk(svc.Spec, to, target, !Supported(snap))
+		risk := Risk(svc.Spec, to, target)
 		if risk == "" && to.Mode.Replicated != nil && settings.Replicas(&to) < settings.Replicas(&svc.Spec) {
 			risk = "which the replicas that the rollback removes leave behind " + staysOutdated
 		}

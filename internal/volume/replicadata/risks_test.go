@@ -42,7 +42,6 @@ func TestRollbackWarnings(t *testing.T) {
 		"start-first":           {objects{hasWritten}, service(startFirst), "only a copy"},
 		"nothing was written":   {objects{unwritten}, service(startFirst), ""},
 		"its node cannot tell":  {objects{unwritten, down("a")}, service(startFirst), "only a copy"},
-		"an older node":         {objects{hasWritten, managerAt("c", Feature.Level-1)}, service(), "upgrade them first"},
 		"a new constraint":      {objects{hasWritten}, service(constrained), "does not follow"},
 		"the same constraint":   {objects{hasWritten, service(constrained)}, service(constrained), ""},
 		"a reservation":         {objects{hasWritten}, service(reserving(&swarm.Resources{NanoCPUs: 1})), "does not follow"},

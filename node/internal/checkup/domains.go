@@ -65,7 +65,7 @@ func NodesToAskForPorts(snap *cluster.Snapshot, svc *cluster.Service) []string {
 	ids := map[string]bool{}
 	for t := range snap.TasksOfService(svc.ID) {
 		if n := snap.Node(t.NodeID); t.Running() && n != nil && n.Status.State == swarm.NodeStateReady &&
-			n.FeatureLevel() >= cluster.FeatureDomains.Level {
+			!n.TooOld() {
 			ids[n.ID] = true
 		}
 	}

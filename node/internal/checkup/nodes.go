@@ -69,6 +69,23 @@ func Versions(mixed map[string][]string) []doctor.Finding {
 		"an upgrade is incomplete, so the nodes run different versions: %s", strings.Join(parts, "; "))}
 }
 
+// TooOld names the nodes that run a release before the previous one.
+func TooOld(snap *cluster.Snapshot) []doctor.Finding {
+	var old []string
+	for n := range snap.Nodes() {
+		if n.TooOld() {
+			old = append(old, nodename.Of(n))
+		}
+	}
+	if len(old) == 0 {
+		return nil
+	}
+	slices.Sort(old)
+	return []doctor.Finding{doctor.Broken("versions", "Upgrade miniswarm there: see docs/upgrading.md.",
+		"miniswarm on %s is older than %s: such a node gets no new tasks, and such a manager blocks changes",
+		plural.FirstFew(old, 5), cluster.MinFeatureLevel.MinVersion())}
+}
+
 // Unreported is the finding about a node that is ready but sent no report. A wrong clock may be the reason.
 func Unreported(n *cluster.Node, clockAhead time.Duration, err error) doctor.Finding {
 	checkThere := "'miniswarm doctor' on " + nodename.Of(n) + "."

@@ -1,11 +1,6 @@
 package checkup
 
 import (
-	"slices"
-	"strings"
-
-	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
 	"github.com/miniswarm/miniswarm/node/doctor"
@@ -36,23 +31,4 @@ func Proxy(st proxyhost.Status) []doctor.Finding {
 		f = doctor.Good(check, "serving domains on ports 80 and 443 (pid %d)", st.PID)
 	}
 	return []doctor.Finding{f}
-}
-
-// NodesWithoutProxy names the nodes whose version has no proxy, if there are domains.
-func NodesWithoutProxy(snap *cluster.Snapshot) []doctor.Finding {
-	var old []string
-	for n := range snap.Nodes() {
-		if n.FeatureLevel() < cluster.FeatureDomains.Level && n.Description.Hostname != "" {
-			old = append(old, nodename.Of(n))
-		}
-	}
-	slices.Sort(old)
-	for s := range snap.Services() {
-		if len(old) > 0 && cluster.HasDomain(s.Spec.Labels) {
-			return []doctor.Finding{doctor.Bad("proxy", "Upgrade miniswarm there, or leave such nodes out of the DNS records.",
-				"domains are not served by %s, whose version of miniswarm has no reverse proxy",
-				strings.Join(old, ", "))}
-		}
-	}
-	return nil
 }

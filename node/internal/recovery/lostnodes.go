@@ -26,9 +26,6 @@ import (
 // node. A task's "home" is the node with its volumes. An OutdatedVolume records that a volume's data has moved from one
 // node to another.
 
-// volumeLevel is the feature level that records of volumes need.
-const volumeLevel cluster.FeatureLevel = 2
-
 // oneOfEachName chooses which volume to restore when several nodes had volumes of the same name. It prefers a volume
 // that a replica uses, then the node with the lowest replica slot, then the node with the most data. The chosen volumes
 // thus come from one node if possible, so that volumes which belong together stay together. A host path, too, can get
@@ -239,12 +236,7 @@ func (p *Plan) refuseSurvivors(snap *cluster.Snapshot) error {
 func (p *Plan) replaceNodes(snap *cluster.Snapshot, c *cluster.Cluster, now time.Time) []cluster.Change {
 	volumes, warnings := moveVolumes(snap, p.full.restoredPlaces(snap), p.Report.NodeID, now)
 	p.Report.Warnings = append(p.Report.Warnings, warnings...)
-	for _, change := range volumes { // the store raises the level only for changes that pass through the log
-		c.FeatureLevel = max(c.FeatureLevel, volumeLevel)
-		if slices.ContainsFunc(change.Object.(*cluster.Volume).Outdated, volumeplace.Unrestored) {
-			c.FeatureLevel = max(c.FeatureLevel, cluster.FeatureUnrestored.Level)
-			c.PastLevel2 = true
-		}
-	}
+	// The store raises the level only for changes that pass through the log.
+	c.FeatureLevel, c.PastLevel2 = max(c.FeatureLevel, cluster.MinFeatureLevel), true
 	return append(forgetNodes(snap, c, now), volumes...)
 }

@@ -39,9 +39,11 @@ func storedFields() map[string]reflect.StructField {
 	return fields
 }
 
+const lastKindOfPreviousRelease = cluster.KindBaseline
+
 // A field without a level, ours or one that a newer Docker adds, would stop the managers that are not upgraded yet.
 func TestEveryStoredFieldHasALevel(t *testing.T) {
-	text, err := os.ReadFile("testdata/format1.txt")
+	text, err := os.ReadFile("testdata/fields.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +57,7 @@ func TestEveryStoredFieldHasALevel(t *testing.T) {
 		if slices.Contains(base, name) {
 			continue
 		}
-		if l := laterFields[name].Level; l <= cluster.BaseFeatureLevel || l > cluster.CurrentFeatureLevel {
+		if l := laterFields[name].Level; l <= cluster.MinFeatureLevel || l > cluster.CurrentFeatureLevel {
 			t.Errorf("%s is new: add it to laterFields, with the current feature level", name)
 		}
 		if !strings.Contains(f.Tag.Get("json"), ",omit") {
@@ -63,7 +65,7 @@ func TestEveryStoredFieldHasALevel(t *testing.T) {
 		}
 	}
 	for _, k := range cluster.Kinds() {
-		if k > cluster.KindConfig && laterKinds[k].Level <= cluster.BaseFeatureLevel {
+		if k > lastKindOfPreviousRelease && laterKinds[k].Level <= cluster.MinFeatureLevel {
 			t.Errorf("the kind %s is new: add it to laterKinds", k)
 		}
 	}
@@ -71,8 +73,8 @@ func TestEveryStoredFieldHasALevel(t *testing.T) {
 
 func TestEntriesSayWhichLevelReadsThem(t *testing.T) {
 	// The encoder is reused, so the last entry must not inherit the level of the one before it.
-	for _, level := range []cluster.FeatureLevel{0, 2, 0} {
-		txn := &cluster.Txn{Changes: []cluster.Change{cluster.CreateOf(&cluster.Cluster{FeatureLevel: level})}}
+	for _, level := range []cluster.FeatureLevel{0, cluster.CurrentFeatureLevel, 0} {
+		txn := &cluster.Txn{Changes: []cluster.Change{cluster.CreateOf(&cluster.Service{CountInFile: level > 0})}}
 		if _, f, err := EncodeEntryWithFeature(ProposalID{}, txn); err != nil || f.Level != level {
 			t.Errorf("an entry of level %d needs %+v (%v)", level, f, err)
 		}

@@ -38,10 +38,11 @@ func addDomainFlags(rc *recordingCLI, cmd *cobra.Command) {
 			}
 		}
 		given = cmp.Or(f.Lookup("container-label"), f.Lookup("container-label-add")).Value.(*opts.ListOpts)
-		if err := deploy.RequireDiscovery(cmd.Context(), rc.Client(), given.GetSlice()); err != nil {
-			return err
+		container := &swarm.ContainerSpec{Labels: opts.ConvertKVStringsToMap(given.GetSlice())}
+		if cluster.OnlyDiscovers(container) || cluster.SetsDomainRule(labels) {
+			return deploy.RequireLeader(cmd.Context(), rc.Client())
 		}
-		return deploy.RequireDomains(cmd.Context(), rc.Client(), labels)
+		return nil
 	})
 	runBefore(cmd, func(cmd *cobra.Command) error { return applyHeaderFlag(rc, cmd) }) // it runs before the hook above
 	if cmd.Name() != "update" {

@@ -29,16 +29,11 @@ func deployedSeeds(snap *cluster.Snapshot, services []string) map[string]string 
 	return seeds
 }
 
-// checkEdits asks a node whether the seeds in req can be applied to its volumes, and adds the results to out. Older
-// nodes report only obstacles. It adds nothing if the node does not respond.
+// checkEdits asks a node whether the seeds in req can be applied to its volumes, and adds the results to out. It adds
+// nothing if the node does not respond.
 func checkEdits(
 	ctx context.Context, dial nodecall.Dial, n *cluster.Node, req api.SourcesRequest, out *api.NodeSources,
 ) {
-	if n.FeatureLevel() < cluster.FeatureWithheldEdits.Level {
-		out.Obstacles, _ = nodecall.Ask[map[string]string](
-			ctx, dial, n.ID, http.MethodPost, "/seed-obstacles", req.Seeds)
-		return
-	}
 	requests := make(map[string]api.EditRequest)
 	for _, name := range out.Volumes {
 		if id, ok := req.Seeds[name]; ok {

@@ -31,13 +31,9 @@ func Locate(
 ) api.SourcesResponse {
 	nodes := slices.Collect(snap.Nodes())
 	response := api.SourcesResponse{Nodes: make([]api.NodeSources, len(nodes))}
-	if err := snap.CheckFeature(cluster.FeatureProjectMounts); err != nil {
-		response.Unsupported = err.Error()
-	}
-	response.PlacementGroups = snap.CheckFeature(cluster.FeaturePlacementGroups) == nil
+	response.PlacementGroups = true
 	if !caller.IsKey(ctx) {
-		isOld := func(n *cluster.Node) bool { return n.FeatureLevel() < cluster.FeatureAllData.Level }
-		response.HostData = snap.CheckFeature(cluster.FeatureAllData) == nil && !slices.ContainsFunc(nodes, isOld)
+		response.HostData = true
 		response.Moves = movesOf(snap, req.Volumes)
 	}
 	response.LostImages = slices.DeleteFunc(req.Images, func(id string) bool {
@@ -71,7 +67,7 @@ func Locate(
 			if out.Missing, out.Silent = req.Paths, false; !caller.IsKey(ctx) { // deploy keys may not use host paths
 				missing, err := missingPaths(ctx, dial, n.ID, req.Paths)
 				hasAny := len(missing) < len(req.Paths) || len(req.Paths) > 0 && len(out.Volumes) > 0
-				if err == nil && hasAny && n.FeatureLevel() >= cluster.FeaturePlacementGroups.Level {
+				if err == nil && hasAny {
 					err = describePaths(ctx, dial, n, req, out)
 				}
 				out.Missing, out.Silent = missing, err != nil
@@ -106,10 +102,6 @@ func movesOf(snap *cluster.Snapshot, volumes []string) map[string][]cluster.Outd
 func describePaths(
 	ctx context.Context, dial nodecall.Dial, n *cluster.Node, req api.SourcesRequest, out *api.NodeSources,
 ) (err error) {
-	if n.FeatureLevel() < cluster.FeatureAllData.Level {
-		out.Kinds, err = nodecall.Ask[map[string]api.PathKind](ctx, dial, n.ID, http.MethodPost, "/path-kinds", req.Paths)
-		return err
-	}
 	q := api.PathQuery{Paths: req.Paths, Measure: req.Measure, Digest: req.Digest}
 	out.Facts, err = nodecall.Ask[map[string]api.PathFacts](ctx, dial, n.ID, http.MethodPost, "/path-facts", q)
 	out.Kinds = make(map[string]api.PathKind)
@@ -123,7 +115,7 @@ func describePaths(
 func storedSources(snap *cluster.Snapshot, n *cluster.Node, req api.SourcesRequest) api.NodeSources {
 	out := api.NodeSources{
 		ID: n.ID, Name: nodename.In(snap, n.ID), Drained: n.Spec.Availability == swarm.NodeAvailabilityDrain,
-		Old: n.FeatureLevel() < cluster.FeatureProjectMounts.Level, Silent: true, Allowed: cluster.Allowed(n),
+		Silent: true, Allowed: cluster.Allowed(n),
 	}
 	for _, service := range slices.Sorted(maps.Keys(req.Constraints)) {
 		if meetsConstraints(n, req.Constraints[service]) {

@@ -14,7 +14,7 @@ import (
 func Preview(w *simulate.World, actual *cluster.Snapshot, stack string, once []string) []api.ServiceRow {
 	release := &cluster.Release{Stack: stack, Number: math.MaxInt32, Once: once}
 	release.ID = w.IDs().Next()
-	if actual.CheckFeature(cluster.FeatureReleases) != nil || w.Commit(cluster.CreateOf(release)) != nil {
+	if w.Commit(cluster.CreateOf(release)) != nil {
 		return nil
 	}
 	for svc := range w.Snapshot().Services() {

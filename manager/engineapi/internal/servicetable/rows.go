@@ -148,7 +148,7 @@ func (s service) checkedBy() string {
 		return "HTTP status"
 	case hasHealthCheck:
 		return "health check"
-	case s.isSimulated, !s.snap.StoresDetails():
+	case s.isSimulated:
 		return "unknown"
 	case passed(cluster.CauseChecked):
 		return "health check"

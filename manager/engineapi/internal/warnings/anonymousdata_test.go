@@ -20,7 +20,7 @@ func TestWrittenDataOfACrashLoop(t *testing.T) {
 	}{
 		"the node has reported": {cluster.CurrentFeatureLevel, swarm.NodeStateReady, "[/data]"},
 		"the node is down":      {cluster.CurrentFeatureLevel, swarm.NodeStateDown, all},
-		"the node is too old":   {replicadata.Feature.Level, swarm.NodeStateReady, all},
+		"the node is too old":   {6, swarm.NodeStateReady, all},
 	} {
 		n, svc, failed, next := &cluster.Node{}, &cluster.Service{}, &cluster.Task{}, &cluster.Task{}
 		n.ID, n.Status.State, n.Description = "n", c.state, cluster.WithFeatureLevel(n.Description, c.level)
