@@ -618,7 +618,7 @@ func TestLogDetails(t *testing.T) {
 			w.engine.Print(id, "stdout", time.Now(), "of two words")
 		}
 		for _, id := range []string{"t1", "t2"} {
-			m.readLog(t.Context(), w.agent, protocol.LogRequest{ID: id, TaskID: id, Stdout: true, Details: true})
+			m.readLog(w.Context(), w.agent, protocol.LogRequest{ID: id, TaskID: id, Stdout: true, Details: true})
 			w.settle()
 		}
 		if d := cmp.Diff(m.heard().logLines,
@@ -636,8 +636,8 @@ func TestLogs(t *testing.T) {
 		id := w.engine.Ids()[0]
 		w.engine.Print(id, "stdout", time.Now(), "hello")
 		w.engine.Print(id, "stderr", time.Now(), "oh")
-		m.readLog(t.Context(), w.agent, protocol.LogRequest{ID: "r1", TaskID: "t1", Stdout: true, Stderr: true})
-		m.readLog(t.Context(), w.agent, protocol.LogRequest{ID: "r2", TaskID: "t9", Stdout: true})
+		m.readLog(w.Context(), w.agent, protocol.LogRequest{ID: "r1", TaskID: "t1", Stdout: true, Stderr: true})
+		m.readLog(w.Context(), w.agent, protocol.LogRequest{ID: "r2", TaskID: "t9", Stdout: true})
 		w.settle()
 		if d := cmp.Diff(m.heard().logLines, []string{"stdout: hello\n", "stderr: oh\n"}); d != "" {
 			t.Error(d)
@@ -650,7 +650,7 @@ func TestLogs(t *testing.T) {
 		if d := cmp.Diff(ends, map[string]string{"r1": "", "r2": unknownTask}); d != "" {
 			t.Error(d)
 		}
-		following, cancel := context.WithCancel(t.Context())
+		following, cancel := context.WithCancel(w.Context())
 		m.readLog(following, w.agent, protocol.LogRequest{ID: "r3", TaskID: "t1", Stdout: true, Follow: true})
 		w.settle()
 		cancel()
@@ -661,7 +661,7 @@ func TestLogs(t *testing.T) {
 		// One request follows the log of a task before its start, and one that of a task that never starts.
 		m.assign(protocol.Assignments{Tasks: []*cluster.Task{w.task("t2", ready), w.task("t3", ready)}})
 		for _, id := range []string{"t2", "t3"} {
-			m.readLog(t.Context(), w.agent, protocol.LogRequest{ID: id, TaskID: id, Stdout: true, Follow: true})
+			m.readLog(w.Context(), w.agent, protocol.LogRequest{ID: id, TaskID: id, Stdout: true, Follow: true})
 		}
 		w.settle()
 		w.engine.Print("web.1.t2", "stdout", time.Now(), "later")

@@ -16,12 +16,11 @@ func TestHostAddressIsPartOfProtocol(t *testing.T) {
 		if HostAddress(p) != addr || Transport(p) != "tcp" {
 			t.Errorf("%q: %v has the address %v and the transport %s", text, p, HostAddress(p), Transport(p))
 		}
-		level := FeatureOf(&swarm.ServiceSpec{EndpointSpec: &swarm.EndpointSpec{Ports: []swarm.PortConfig{p}}}).Level
 		if err != nil {
 			p.Protocol = "error"
 		}
-		if p.Protocol != want || (level == 2) != addr.IsValid() {
-			t.Errorf("%q: protocol %q of level %d, want %q", text, p.Protocol, level, want)
+		if p.Protocol != want {
+			t.Errorf("%q: protocol %q, want %q", text, p.Protocol, want)
 		}
 	}
 	for _, malformed := range []swarm.PortConfigProtocol{"tcp@", "tcp@localhost", "tcp@::"} {

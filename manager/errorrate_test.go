@@ -13,18 +13,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
 )
 
-func TestErrorRateResultIsStoredInAFieldFromItsLevelOn(t *testing.T) {
-	reasons := map[cluster.FeatureLevel]string{2: statuscode.ErrorRateExceeded.Text("all fail"), 3: "reworded"}
-	for level, why := range reasons {
-		state, c, svc := cluster.NewState(), &cluster.Cluster{FeatureLevel: level}, &cluster.Service{}
-		c.ID, c.Spec.Name = "c", cluster.ClusterName
-		state.Restore(c)
-		svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: new(time.Now())}
-		next := withErrorRateResult(state.Snapshot(), svc, errorrate.Evaluation{Result: cluster.ErrorRateWorse, Failure: why})
-		if !errorrate.Failed(next) || next.UpdateStatus.Message != "update paused "+why ||
-			(next.UpdateDetails != nil) != (level == 3) {
-			t.Errorf("level %d: the update is %+v with %+v", level, next.UpdateStatus, next.UpdateDetails)
-		}
+func TestErrorRateResultIsStoredInAField(t *testing.T) {
+	svc := &cluster.Service{}
+	svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: new(time.Now())}
+	worse := errorrate.Evaluation{Result: cluster.ErrorRateWorse, Failure: "reworded"}
+	next := withErrorRateResult(cluster.NewState().Snapshot(), svc, worse)
+	if !errorrate.Failed(next) || next.UpdateStatus.Message != "update paused reworded" {
+		t.Errorf("the update is %+v with %+v", next.UpdateStatus, next.UpdateDetails)
 	}
 }
 

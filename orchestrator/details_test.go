@@ -37,7 +37,7 @@ func checkDetails(t *testing.T, snap *cluster.Snapshot, seen map[string]bool) {
 	}
 }
 
-func TestScriptsEndAlikeWithDetails(t *testing.T) {
+func TestScriptsStoreDetailsThatMatchTheirMessages(t *testing.T) {
 	files, _ := filepath.Glob("testdata/*.txt")
 	seen := map[string]bool{}
 	for _, file := range files {
@@ -45,16 +45,9 @@ func TestScriptsEndAlikeWithDetails(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, level := range []cluster.FeatureLevel{2, 3} {
-			s := newSim(t)
-			c := *s.state.Snapshot().Cluster()
-			c.FeatureLevel = level
-			s.commit(cluster.UpdateOf(&c))
-			s.check = func() { checkDetails(t, s.state.Snapshot(), seen) }
-			if s.runScript(string(text)) != string(text) {
-				t.Errorf("%s has another output at level %d", file, level)
-			}
-		}
+		s := newSim(t)
+		s.check = func() { checkDetails(t, s.state.Snapshot(), seen) }
+		s.runScript(string(text))
 	}
 	for _, want := range []string{"evicted", "volume-lost", "volume-moving", "retry", "rollback", "unjudged"} {
 		if !seen[want] {

@@ -28,7 +28,6 @@ func newStoreSim(t *testing.T, settings ...string) *storeSim {
 	s := &storeSim{sim: newSim(t), fewest: 3}
 	// The scheduler alone would put all members on the empty node.
 	s.runScript("node add n1\n\nnode add n2\n\nservice web replicas=10\n\nrun 1s\n\nnode add n3")
-	s.setLevel(cluster.CurrentFeatureLevel)
 	for _, name := range append(slices.Clone(memberNames), "db4") {
 		s.setService(name, func(c *cluster.Service) {
 			if err := editService(c, settings); err != nil {
@@ -47,16 +46,6 @@ func newStoreSim(t *testing.T, settings ...string) *storeSim {
 	s.check = func() { s.fewest = min(s.fewest, 3-strings.Count(s.versions(), "-")) }
 	s.crashing["app:typo"] = true
 	return s
-}
-
-func atLevel(level cluster.FeatureLevel) func(*cluster.Node) {
-	return func(n *cluster.Node) { n.Description = cluster.WithFeatureLevel(n.Description, level) }
-}
-
-func (s *storeSim) setLevel(level cluster.FeatureLevel) {
-	for n := range s.state.Snapshot().Nodes() {
-		s.editNode(n.ID, atLevel(level))
-	}
 }
 
 // reportStarting gives all starting tasks a status.
@@ -356,19 +345,6 @@ func TestMembersWaitForASlowRollback(t *testing.T) {
 	s.run(time.Hour)
 	s.expect("1 2 2")
 	s.expectMessage("db2", "rollback paused at the ready timeout")
-}
-
-func TestMembersOnOldNodes(t *testing.T) {
-	for pid, want := range map[int]string{0: "- - -", 7: "- 1 1"} { // the node waits for a health check, or for ports
-		s := newStoreSim(t)
-		s.setLevel(5)
-		s.frozen["app:2"] = true
-		s.deploy("2", memberNames...)
-		process := &swarm.ContainerStatus{PID: pid}
-		s.reportStarting(swarm.TaskStatus{State: swarm.TaskStateStarting, ContainerStatus: process}, "")
-		s.run(3 * members.HealthWait)
-		s.expect(want)
-	}
 }
 
 func TestMembersCanOptOut(t *testing.T) {

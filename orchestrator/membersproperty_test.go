@@ -27,7 +27,7 @@ func newRandomStore(t *testing.T, seed uint64) *randomStore {
 	size := 2 + s.rand.IntN(4)
 	for i, number := range s.rand.Perm(size + s.rand.IntN(3)) {
 		name := fmt.Sprint("db", number)
-		s.addNode(name, atLevel(cluster.CurrentFeatureLevel))
+		s.addNode(name)
 		s.setService(name, func(c *cluster.Service) {
 			c.Spec.Labels = map[string]string{cluster.LabelStore: "db"}
 			c.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id==" + name}}

@@ -23,8 +23,7 @@ func TestNewLeaderContinuesAddresses(t *testing.T) {
 	})
 	for range 5 {
 		s.run(time.Second)
-		s.end("web", "1", swarm.TaskStateFailed, "")
-		s.run(10 * time.Second)
+		s.runScript("service web replicas=0\n\nrun 10s\n\nservice web replicas=1\n\nrun 1s") // a slot would keep its address
 	}
 	last := ""
 	for task := range s.state.Snapshot().TasksOfService("web") {
@@ -34,14 +33,15 @@ func TestNewLeaderContinuesAddresses(t *testing.T) {
 	}
 	s.planner = New(Options{})
 	s.planner.Reset(s.state.Snapshot())
-	s.end("web", "1", swarm.TaskStateFailed, "")
-	s.plan()
+	s.runScript("service web replicas=2\n\nrun 1s")
+	var addresses []string
 	for task := range s.state.Snapshot().TasksOfService("web") {
 		if task.Wanted() {
-			if got := task.NetworksAttachments[0].Addresses[0]; got != "10.0.1.9/24" && got <= last {
-				t.Errorf("got %s after %s", got, last)
-			}
+			addresses = append(addresses, task.NetworksAttachments[0].Addresses[0])
 		}
+	}
+	if slices.Sort(addresses); len(addresses) != 2 || addresses[0] != last || last == "10.0.0.4/24" {
+		t.Errorf("got %v after %s", addresses, last)
 	}
 }
 

@@ -53,21 +53,12 @@ func TestTableHasAMembersAddressWhileItLasts(t *testing.T) {
 			task.DesiredState, task.Status.State = desired, state
 			return cluster.UpdateOf(&task)
 		}
-		level := func(level cluster.FeatureLevel) (changes []cluster.Change) {
-			for stored := range w.store.Snapshot().Nodes() {
-				n := *stored
-				n.Description = cluster.WithFeatureLevel(n.Description, level)
-				changes = append(changes, cluster.UpdateOf(&n))
-			}
-			return changes
-		}
 		order := func(order string) cluster.Change {
 			s := *w.store.Snapshot().Service("redis1")
 			s.Spec.UpdateConfig = &swarm.UpdateConfig{Order: order}
 			return cluster.UpdateOf(&s)
 		}
 		const first, second = "10.0.1.5", "10.0.1.6"
-		w.commit(level(5)...)
 		for _, name := range []string{"redis1", "redis2", "redis3"} {
 			w.commit(cluster.CreateOf(redisMember(name)))
 		}
@@ -75,8 +66,6 @@ func TestTableHasAMembersAddressWhileItLasts(t *testing.T) {
 		expect("deployed by miniswarm", first, cluster.CreateOf(&cluster.Release{ID: "r1", Stack: "shop", Number: 1}))
 		expect("two services", "", cluster.RemoveOf(w.store.Snapshot().Service("redis3")))
 		expect("three services", first, cluster.CreateOf(redisMember("redis3")))
-		expect("an old node", "", level(4)...)
-		expect("upgraded", first, level(5)...)
 		expect("start-first", "", order(swarm.UpdateOrderStartFirst))
 		expect("stop-first", first, order(swarm.UpdateOrderStopFirst))
 		expect("a replacement waits", first, create("b", second, swarm.TaskStateReady))

@@ -84,9 +84,9 @@ func TestUpdatesAddUpToTheTable(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			w.back(swarm.ResolutionModeVIP)
 			w.commit(cluster.CreateOf(node("n3")))
-			current, released := w.connect("n1"), w.connectWithHello("n2", protocol.Hello{DataPlane: true})
+			current, other := w.connect("n1"), w.connect("n2")
 			defer current.close()
-			defer released.close()
+			defer other.close()
 			for step := range 60 {
 				w.changeAtRandom(r, step)
 				if r.IntN(2) == 0 {
@@ -94,14 +94,11 @@ func TestUpdatesAddUpToTheTable(t *testing.T) {
 				}
 				synctest.Wait()
 				want := newMeshTable(w.store.Snapshot()).current
-				for _, a := range []*fakeAgent{current, released} {
+				for _, a := range []*fakeAgent{current, other} {
 					if d := cmp.Diff(meaning(want), meaning(a.table)); d != "" {
 						w.t.Fatalf("seed %d, step %d (-want +got):\n%s", seed, step, d)
 					}
 				}
-			}
-			if slices.ContainsFunc(released.takeUpdates(), func(u *protocol.Mesh) bool { return u.Backends != nil }) {
-				t.Error("an agent of the first release was sent single replicas")
 			}
 		})
 	}

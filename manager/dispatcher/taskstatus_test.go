@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,29 +12,64 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-func TestDetailsOfAReportAreStoredFromTheirLevelOn(t *testing.T) {
-	for level, want := range map[cluster.FeatureLevel]string{2: "", 3: "8000"} {
-		inWorld(t, func(w *world) {
-			w.commitCluster(func(c *cluster.Cluster) { c.FeatureLevel = level })
-			w.assign("t1", "n1", 1)
-			a := w.connect("n1")
-			defer a.close()
-			portsAfter := func(message string, details *cluster.StatusDetails) string {
-				status := swarm.TaskStatus{State: swarm.TaskStateRunning, Message: message}
-				a.send(protocol.FromAgent{Status: &protocol.Status{
-					Seq: 1, Tasks: []protocol.TaskStatus{{ID: "t1", Status: status, Details: details}},
-				}})
-				synctest.Wait()
-				return protocol.ExposedPortsOf(w.task("t1")).String()
-			}
-			if got := portsAfter("other words", &cluster.StatusDetails{ExposedPorts: []uint16{8000}}); got != want {
-				t.Errorf("level %d: the task exposes %q, want %q", level, got, want)
-			}
-			if got := portsAfter("started; exposes 80, 443; IPv6: networks", nil); got != "80, 443" {
-				t.Errorf("level %d: after the report of an older agent, the task exposes %q", level, got)
-			}
-		})
-	}
+func TestDetailsOfAReportAreStored(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.assign("t1", "n1", 1)
+		a := w.connect("n1")
+		defer a.close()
+		portsAfter := func(message string, details *cluster.StatusDetails) string {
+			status := swarm.TaskStatus{State: swarm.TaskStateRunning, Message: message}
+			a.send(protocol.FromAgent{Status: &protocol.Status{
+				Seq: 1, Tasks: []protocol.TaskStatus{{ID: "t1", Status: status, Details: details}},
+			}})
+			synctest.Wait()
+			return protocol.ExposedPortsOf(w.task("t1")).String()
+		}
+		if got := portsAfter("other words", &cluster.StatusDetails{ExposedPorts: []uint16{8000}}); got != "8000" {
+			t.Errorf("the task exposes %q", got)
+		}
+		if got := portsAfter("started; exposes 80, 443; IPv6: networks", nil); got != "80, 443" {
+			t.Errorf("after a report without details, the task exposes %q", got)
+		}
+	})
+}
+
+// withRelease returns the change by which a node has reported a release.
+func withRelease(w *world, id string, role swarm.NodeRole, level cluster.FeatureLevel) cluster.Change {
+	n := *w.store.Snapshot().Node(id)
+	n.Role, n.Description = role, cluster.WithFeatureLevel(n.Description, level)
+	n.Description.Engine.EngineVersion = "28.5.0"
+	return cluster.UpdateOf(&n)
+}
+
+func TestReportsWaitWhileAnOldManagerBlocksChanges(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.assign("t1", "n1", 1)
+		w.commit(withRelease(w, "n2", swarm.NodeRoleManager, cluster.MinFeatureLevel-1))
+		a := w.connect("n1")
+		defer a.close()
+		a.report("t1", swarm.TaskStateRunning)
+		time.Sleep(2 * time.Second)
+		if state := w.task("t1").Status.State; state == swarm.TaskStateRunning {
+			t.Error("the report was stored")
+		}
+		w.commit(withRelease(w, "n2", swarm.NodeRoleManager, cluster.MinFeatureLevel))
+		time.Sleep(2 * time.Second)
+		if state := w.task("t1").Status.State; state != swarm.TaskStateRunning {
+			t.Errorf("after the upgrade, the task is %s", state)
+		}
+	})
+}
+
+func TestANodeThatIsTooOldGetsNoRequests(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.connect("n1")
+		defer a.close()
+		w.commit(withRelease(w, "n1", swarm.NodeRoleWorker, cluster.MinFeatureLevel-1))
+		if _, err := w.d.Dial(w.t.Context(), "n1"); err == nil || !strings.Contains(err.Error(), "0.9, which is too old") {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 func TestTheStartOfAnUpdatesTaskIsStored(t *testing.T) {
@@ -41,27 +77,24 @@ func TestTheStartOfAnUpdatesTaskIsStored(t *testing.T) {
 	const failed, complete, never = swarm.TaskStateFailed, swarm.TaskStateComplete, -1
 	const updating = swarm.UpdateStateUpdating
 	for name, c := range map[string]struct {
-		update       swarm.UpdateState
-		managerLevel cluster.FeatureLevel
-		reports      []swarm.TaskState
+		update  swarm.UpdateState
+		reports []swarm.TaskState
 		// want is the report whose timestamp is stored.
 		want int
 	}{
-		"it runs":                    {updating, 9, []swarm.TaskState{starting, running, running, failed}, 1},
-		"its end hides that it ran":  {updating, 9, []swarm.TaskState{starting, failed}, 1},
-		"it completes while waiting": {updating, 9, []swarm.TaskState{starting, complete}, never},
-		"it is still starting":       {updating, 9, []swarm.TaskState{starting}, never},
-		"a paused update":            {swarm.UpdateStatePaused, 9, []swarm.TaskState{running}, 0},
-		"no update":                  {swarm.UpdateStateCompleted, 9, []swarm.TaskState{running}, never},
-		"an older manager":           {updating, 8, []swarm.TaskState{running}, never},
+		"it runs":                    {updating, []swarm.TaskState{starting, running, running, failed}, 1},
+		"its end hides that it ran":  {updating, []swarm.TaskState{starting, failed}, 1},
+		"it completes while waiting": {updating, []swarm.TaskState{starting, complete}, never},
+		"it is still starting":       {updating, []swarm.TaskState{starting}, never},
+		"a paused update":            {swarm.UpdateStatePaused, []swarm.TaskState{running}, 0},
+		"no update":                  {swarm.UpdateStateCompleted, []swarm.TaskState{running}, never},
 	} {
 		inWorld(t, func(w *world) {
-			svc, manager := *w.store.Snapshot().Service(webService), *w.store.Snapshot().Node("n2")
-			svc.UpdateStatus, manager.Role = &swarm.UpdateStatus{State: c.update}, swarm.NodeRoleManager
-			manager.Description = cluster.WithFeatureLevel(manager.Description, c.managerLevel)
-			w.commit(cluster.UpdateOf(&svc), cluster.UpdateOf(&manager))
+			svc := *w.store.Snapshot().Service(webService)
+			svc.UpdateStatus = &swarm.UpdateStatus{State: c.update}
+			w.commit(cluster.UpdateOf(&svc))
 			w.assign("t1", "n1", 1)
-			a := w.connect("n1") // a worker of any version
+			a := w.connect("n1")
 			defer a.close()
 			var want time.Time
 			for i, state := range c.reports {

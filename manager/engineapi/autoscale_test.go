@@ -20,12 +20,6 @@ func autoscaledSpec(image string) swarm.ServiceSpec {
 	return spec
 }
 
-func TestAutoscalingNeedsNewManagers(t *testing.T) {
-	w := newWorld(t)
-	w.control.put(t, append(aCluster(), aManager("node1", "vm1"))...)
-	contains(t, w.do("POST", "/services/create", autoscaledSpec("app:1")).message(), "autoscaling needs a newer", "vm1")
-}
-
 // The docker command reads all services of a stack first, and sends their versions much later.
 func TestAnUpdateOutlastsAutoscalingButNoOtherChange(t *testing.T) {
 	w := newWorld(t)

@@ -413,18 +413,6 @@ func TestKeysKeepWhatALabelCanReturnTo(t *testing.T) {
 	must[any](key, http.StatusNoContent, "DELETE", "/configs/shop_prod_page", nil)
 }
 
-func TestKeysTakeNoVolumeThatAnOlderNodeMayHave(t *testing.T) {
-	admin, key := withNeighbours(t)
-	spec, old := shopSpec(t, "shop_web", volumeNamed("shop_data")), aNode("node3", "vm3")
-	old.Description = cluster.WithFeatureLevel(old.Description, cluster.BaseFeatureLevel)
-	admin.control.put(t, old)
-	key.refusedAt("Source", "POST", "/services/create", spec)
-	upgraded := *admin.control.snapshot().Node(old.ID)
-	upgraded.Description, upgraded.Status.State = cluster.WithFeatureLevel(old.Description, 2), swarm.NodeStateDown
-	admin.control.put(t, &upgraded)
-	must[any](key, http.StatusCreated, "POST", "/services/create", spec)
-}
-
 func TestOneOffTasksCountAsReservations(t *testing.T) {
 	admin, key := withNeighbours(t)
 	half := admin.control.snapshot().Node("node1").Description.Resources.MemoryBytes

@@ -20,8 +20,8 @@ func TestNodeSourcesTellUnreachableNodesFromMissingPaths(t *testing.T) {
 	unreachable.Description = cluster.WithFeatureLevel(
 		cluster.WithVolumes(unreachable.Description, []cluster.NodeVolume{{Name: "data"}}), cluster.CurrentFeatureLevel)
 	w.control.put(t, aNode("node1", "vm1"), unreachable)
-	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, `["/a"]`)
+	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(w, map[string]string{"/missing-paths": `["/a"]`, "/path-facts": `{}`}[r.URL.Path])
 	}))
 	t.Cleanup(agent.Close)
 	w.control.agents = map[string]func() net.Conn{"node1": func() net.Conn {
@@ -37,7 +37,7 @@ func TestNodeSourcesTellUnreachableNodesFromMissingPaths(t *testing.T) {
 		nodes[n.ID] = n
 	}
 	for _, want := range []api.NodeSources{
-		{ID: "node1", Name: "vm1", Old: true, Missing: []string{"/a"}},
+		{ID: "node1", Name: "vm1", Missing: []string{"/a"}},
 		{ID: "node2", Name: "vm2", Services: []string{"web"}, Silent: true, Volumes: []string{"data"}},
 	} {
 		if !reflect.DeepEqual(nodes[want.ID], want) {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
@@ -170,19 +169,6 @@ func TestAKeyMayWriteTheSameAllowlistDifferently(t *testing.T) {
 	admin, key := withLogins(t)
 	admin.updated(site(t, "shop_web", "shop.test", "1", allow, "192.0.2.1,10.0.0.0/8"), "")
 	key.updated(site(t, "shop_web", "shop.test", "1", allow, "10.0.0.0/8, 192.0.2.1/32"), "")
-	key.removes("shop_web", false)
-}
-
-func TestNoAuthorIsStoredBesideAnOlderManager(t *testing.T) {
-	admin, key := withLogins(t)
-	older, cl := *admin.control.snapshot().Node("node1"), *admin.control.snapshot().Cluster()
-	older.Description, cl.FeatureLevel = cluster.WithFeatureLevel(older.Description, 3), 3
-	admin.control.put(t, &older, &cl)
-	key.updated(site(t, "shop_web", "shop.test", "1", allow, "192.0.2.1"), "")
-	admin.updated(site(t, "shop_web", "shop.test", "1", allow, "192.0.2.1", password, "own"), "")
-	if got := admin.control.snapshot().ServiceNamed("shop_web").GuardAuthors; got != nil {
-		t.Errorf("the service has the authors %v", got)
-	}
 	key.removes("shop_web", false)
 }
 

@@ -40,19 +40,6 @@ func TestAKeyReadsOnlyTheRolloutsOfItsStacks(t *testing.T) {
 	}
 }
 
-func TestATableDoesNotRaiseTheFeatureLevel(t *testing.T) {
-	for level, wantRows := range map[cluster.FeatureLevel]int{5: 0, 6: 1} {
-		w := privateWorld(t)
-		c := *w.control.snapshot().Cluster()
-		c.FeatureLevel = level
-		w.control.put(t, &c, &cluster.Release{ID: "good", Stack: "prod", Number: 9, State: cluster.ReleaseSucceeded})
-		got := must[api.ReleaseOutcome](w, http.StatusOK, "GET", api.StackOutcome.Path("prod", "good"), nil)
-		if len(got.Table) != wantRows {
-			t.Errorf("at level %d: %+v", level, got)
-		}
-	}
-}
-
 func TestRolloutsRefuseAnInvalidTime(t *testing.T) {
 	privateWorld(t).refused("GET", api.Rollouts.Path()+"?since=yesterday", nil, http.StatusBadRequest,
 		`invalid value "yesterday" for since: use a time in RFC 3339 format`)

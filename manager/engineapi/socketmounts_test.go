@@ -23,7 +23,7 @@ func TestWhatIsSaidAboutSocketMounts(t *testing.T) {
 		refused, noted                          bool
 	}{
 		{name: "upgraded node", source: "/var/run/docker.sock", host: "vm1", noted: true},
-		{name: "old node", source: "/run/docker.sock", host: "vm2", problem: "on vm2, its mount", noted: true},
+		{name: "other path", source: "/run/docker.sock", host: "vm2", noted: true},
 		{name: "own name", source: "/run/miniswarm.sock", host: "vm2", noted: true},
 		{name: "bare engine", source: "/run/docker.sock", host: "vm2", label: "engine"},
 		{name: "capital letter", source: "/run/docker.sock", host: "vm2", label: "Engine"},

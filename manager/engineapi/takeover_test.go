@@ -6,13 +6,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
 func TestTakeOverNeedsAnAdministratorAndNewNodes(t *testing.T) {
 	t.Parallel()
 	w, key := withNeighbours(t)
-	w.control.put(t, aNode("old", "old"))
+	old := aNode("old", "old")
+	old.Description = cluster.WithFeatureLevel(old.Description, cluster.BaseFeatureLevel)
+	w.control.put(t, old)
 	find := api.FindCompose.URL(nil, "shop")
 	got := must[api.ComposeResponse](key, 200, "POST", find, api.ComposeQuery{})
 	if slices.Contains(got.Unreachable, "old") {

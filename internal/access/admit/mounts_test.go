@@ -78,7 +78,6 @@ func TestWhichVolumesAreAStacks(t *testing.T) {
 		"on a node":                    {objects{worker(current, "shop_data")}, data, source + ": exists"},
 		"on an older node":             {objects{worker(2, "shop_data")}, data, source + ": exists"},
 		"not on an older node":         {objects{worker(2)}, data, allowed},
-		"an older node cannot tell":    {objects{worker(2, tooManyToReport...)}, data, source + ": does not report"},
 		"a node checks it itself":      {objects{worker(current, tooManyToReport...)}, data, allowed},
 	}.check(t)
 }

@@ -235,9 +235,3 @@ func TestRefusalsLeaveAChangeThatMayHaveBeenMade(t *testing.T) {
 		}
 	}
 }
-
-func TestTheLogDoesNotRaiseTheFeatureLevel(t *testing.T) {
-	if txn := Append(cluster.NewState().Snapshot(), []*cluster.AccessEntry{{ID: "a"}}); len(txn.Changes) > 0 {
-		t.Errorf("got %v", txn.Changes)
-	}
-}

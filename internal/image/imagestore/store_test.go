@@ -469,16 +469,6 @@ func TestCommitNamesEnginesThatCannotUnpackZstd(t *testing.T) {
 	})
 }
 
-func TestOlderManagerRefusesAPush(t *testing.T) {
-	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
-		old := *g.Snapshot().Node("c")
-		old.Description = swarm.NodeDescription{}
-		g.change(cluster.UpdateOf(&old))
-		_, err := a.Missing("1", nil)
-		wantError(t, err, "upgrade miniswarm on c")
-	})
-}
-
 func TestDamageIsRepaired(t *testing.T) {
 	inGroup(t, func(t *testing.T, g *group, a, b, c *testManager) {
 		id := g.push(a, "1", "app", "layer").Image.ID

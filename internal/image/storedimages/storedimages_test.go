@@ -170,17 +170,12 @@ func TestNothingExpiresUnderADeployment(t *testing.T) {
 }
 
 func TestImageOfADeploymentOutlastsItsName(t *testing.T) {
-	for level, want := range map[cluster.FeatureLevel]int{2: 1, 3: 0} { // an older manager could not read the mark
-		w := newWorld(t)
-		m := *w.Snapshot().Node("m")
-		m.Description = cluster.WithFeatureLevel(m.Description, level)
-		w.apply(&cluster.Txn{Changes: []cluster.Change{cluster.UpdateOf(&m)}})
-		txn, _ := Record(w.Snapshot(), cluster.Image{ID: id(1), ForDeployment: true}, []string{"web:1"}, w.now)
-		w.apply(txn)
-		w.push(2, "web:1")
-		if got := len(Expired(w.Snapshot(), w.now.Add(grace/2))); got != want {
-			t.Errorf("at level %d, %d images expire, want %d", level, got, want)
-		}
+	w := newWorld(t)
+	txn, _ := Record(w.Snapshot(), cluster.Image{ID: id(1), ForDeployment: true}, []string{"web:1"}, w.now)
+	w.apply(txn)
+	w.push(2, "web:1")
+	if got := len(Expired(w.Snapshot(), w.now.Add(grace/2))); got != 0 {
+		t.Errorf("%d images expire", got)
 	}
 }
 

@@ -72,7 +72,6 @@ func TestTaskIsNoReplica(t *testing.T) {
 		"has no terminal unless asked":       !c.TTY,
 		"fits beside the replicas":           task.Spec.Placement.MaxReplicas == 0,
 		"waits for its client":               task.DesiredState == swarm.TaskStateReady,
-		"avoids older nodes":                 task.Feature().Level == 3,
 	} {
 		if !ok {
 			t.Errorf("it is not true that the task %s", what)

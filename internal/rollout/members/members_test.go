@@ -129,9 +129,6 @@ func TestLabelIsChecked(t *testing.T) {
 		if err := CheckLabel(spec); (err == nil) != valid {
 			t.Errorf("%q with two replicas: %v", value, err)
 		}
-		if level := cluster.FeatureOf(spec).Level; level != 6 {
-			t.Errorf("%q needs managers of level %d", value, level)
-		}
 	}
 }
 

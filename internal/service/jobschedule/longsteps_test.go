@@ -11,7 +11,7 @@ import (
 )
 
 // Managers of the base level give the expression to the parser as it is.
-func TestOnlyWhatTheParserRefusesNeedsAFeatureLevel(t *testing.T) {
+func TestOnlyWhatTheParserRefusesIsRewritten(t *testing.T) {
 	for i, spans := range []string{
 		"* ? 0 30 58 59 5-10 7-7 50-10", "* 23 22-2 0-23", "* 1 31 28-3", "* 12 jan-MAR nov-feb dec", "* 0 7 sat fri-mon 1-7",
 	} {
@@ -26,8 +26,8 @@ func TestOnlyWhatTheParserRefusesNeedsAFeatureLevel(t *testing.T) {
 					t.Fatal(err)
 				}
 				_, err := parser.Parse(expression)
-				if level := cluster.FeatureOf(&spec).Level; (level == 2) != (err != nil) {
-					t.Errorf("%s needs level %d, and the parser returns %v", expression, level, err)
+				if rewritten := cluster.WithoutLongSteps(expression); (rewritten != expression) != (err != nil) {
+					t.Errorf("%s becomes %s, and the parser returns %v", expression, rewritten, err)
 				}
 			}
 		}

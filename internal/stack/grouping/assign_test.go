@@ -214,12 +214,6 @@ func TestManagersAndKeys(t *testing.T) {
 	w.must(w.Commit(cluster.UpdateOf(&manager)))
 	d := Deployment{Services: []swarm.ServiceSpec{parse("a volume=v"), parse("b volume=v")}, Restricted: true}
 	w.says(Assign(w.Snapshot(), d, w.Now()).Labels["a"], w.node("node2").ID)
-
-	old := *w.node("node1")
-	old.Description = cluster.WithFeatureLevel(old.Description, 5)
-	w.must(w.Commit(cluster.UpdateOf(&old)))
-	w.says(w.deploy("a volume=v | b volume=v"), "upgrade miniswarm on node1")
-	w.says(w.groups(), "")
 }
 
 // Directories have files on node1 at the first deployment, and also on node2 at the second.

@@ -27,7 +27,6 @@ type world struct {
 	unreachable string
 	drained     string
 	old         string
-	oldLead     bool
 	always      bool
 	lost        []string
 	version     string // of all local content
@@ -140,9 +139,6 @@ func describe(s *swarm.ServiceSpec) string {
 func (w *world) response(q api.SourcesRequest) (a api.SourcesResponse) {
 	a.LostImages, a.PlacementGroups = w.lost, w.kinds != nil
 	a.HostData, a.Moves = w.hostData, w.moves
-	if w.oldLead {
-		a.Unsupported = "upgrade the managers"
-	}
 	for _, name := range []string{"vm1", "vm2", "vm3"} {
 		in := func(list string) bool { return list == "all" || strings.Contains(list, name) }
 		n := api.NodeSources{ID: name, Name: name, Silent: in(w.unreachable), Drained: in(w.drained), Old: in(w.old)}
@@ -215,17 +211,14 @@ func TestFirstDeployment(t *testing.T) {
 		{"./none @vm1", "", "unreachable", "volume", ""},
 		{"/a /b", "/a=vm1 /b=vm2", "", "refused", "another directory"},
 		{"/a volume=db", "/a=vm1 db=vm2", "", "refused", "volume move db vm1"},
-		{"./html:ro /srv", "", "old manager", "bind bind", "upgrade the managers"},
-		{"./html:ro", "/p/html=vm3", "old worker", "bind", "vm3 is too old"},
-		{"./html:ro", "", "old worker", "sent:v1", ""},
 	} {
 		w := newWorld()
 		for pair := range strings.FieldsSeq(c.has) {
 			name, nodes, _ := strings.Cut(pair, "=")
 			w.has[name] = nodes
 		}
-		w.always, w.oldLead = c.state == "always", c.state == "old manager"
-		states := map[string]*string{"unreachable": &w.unreachable, "drained": &w.drained, "old worker": &w.old}
+		w.always = c.state == "always"
+		states := map[string]*string{"unreachable": &w.unreachable, "drained": &w.drained}
 		if vm3 := states[c.state]; vm3 != nil {
 			*vm3 = "vm3"
 		}

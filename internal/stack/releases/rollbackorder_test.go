@@ -112,15 +112,6 @@ func TestPortThatMovesEndsTheOrder(t *testing.T) {
 	}
 }
 
-func TestNoOrderIsStoredBesideAnOlderManager(t *testing.T) {
-	s := newShop(t)
-	old := &cluster.Node{RaftID: 7}
-	old.ID = "old"
-	s.must(s.Commit(cluster.CreateOf(old)))
-	s.deployVersions("app>db", 2)
-	s.step(inOrder, "app db")
-}
-
 func TestADependencyThatIsOnlyBrokenHoldsUpNoRollback(t *testing.T) {
 	s := newShop(t)
 	s.deployInOrder("app>db", service("app", "app:1"), service("db", "db:1"))

@@ -38,7 +38,6 @@ func TestDrainMovesTheRest(t *testing.T) {
 			w.expectRefusal(want)(w.leader().MoveAll(ctx, "a", false))
 		}
 		w.do(func() { w.machines["c"].free, w.machines["c"].directoryFree = 0, volumeSize })
-		w.expectRefusal("too old to transfer the directory /srv/app")(w.leader().Copy(ctx, "dir", request{Node: "c"}))
 		source := volumecopy.HostMount{Source: "/srv/app", NonRecursive: true}
 		hidden := []volumecopy.UncopiedMount{{HostMount: source, Why: "a disk"}}
 		w.do(func() { w.machines["a"].directory.Uncopied = hidden })

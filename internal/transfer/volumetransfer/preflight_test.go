@@ -377,12 +377,12 @@ func TestRestore(t *testing.T) {
 	}
 }
 
-func TestAMoveBackSaysThatItReplacesOutdatedData(t *testing.T) {
+func TestAMoveBackSaysWhatBecomesOfOutdatedData(t *testing.T) {
 	inWorld(t, []string{"data"}, func(w *world) {
 		w.succeed(w.move(request{Node: "b"}))
 		for node, says := range map[string]bool{"a": true, "c": false} {
 			dry, err := w.move(request{Node: node, DryRun: true})
-			if err != nil || strings.Contains(strings.Join(dry.Notes, "\n"), "replaces the outdated data") != says {
+			if err != nil || strings.Contains(strings.Join(dry.Notes, "\n"), "If outdated data on") != says {
 				t.Errorf("to %s: the notes are %q (%v)", node, dry.Notes, err)
 			}
 		}

@@ -22,6 +22,7 @@ import (
 
 func TestMoveNamesWhatAnOldNodeLoses(t *testing.T) {
 	inWorld(t, []string{"data"}, func(w *world) {
+		w.editNode("b", func(n *cluster.Node) { n.Description = cluster.WithFeatureLevel(n.Description, 6) })
 		g := volumeplace.Group{GroupID: volumeplace.GroupID{Name: "g"}, Node: "b"}
 		for name, volumes := range map[string][]string{"x": {"x"}, "redis": nil} {
 			w.create(name, volumes, func(s *cluster.Service) {
@@ -331,18 +332,6 @@ func TestAStoredDateDeletesNothing(t *testing.T) {
 		})
 		w.ageBy(replicadata.Retention)
 		w.expectVolumes("outdated on b")
-	})
-}
-
-func TestAnOldNodeIsNoTargetAfterAFailover(t *testing.T) {
-	inWorld(t, []string{"data"}, func(w *world) {
-		w.succeed(w.leader().Move(w.t.Context(), "data", request{Node: "c"}))
-		w.do(func() { w.mayLose = true })
-		w.succeed(w.leader().Move(w.t.Context(), "data", request{Node: "a", FromCopy: true, Force: true}))
-		_, err := w.leader().Move(w.t.Context(), "data", request{Node: "c"})
-		if !strings.Contains(fmt.Sprint(err), "before the failover; upgrade it") {
-			w.t.Errorf("the move back gives %v", err)
-		}
 	})
 }
 

@@ -85,7 +85,8 @@ func inWorld(t *testing.T, volumes []string, test func(*world)) {
 			n := &cluster.Node{Role: swarm.NodeRoleWorker}
 			n.ID, n.Spec.Availability, n.Status.State = id, swarm.NodeAvailabilityActive, swarm.NodeStateReady
 			n.Description = cluster.WithFeatureLevel(
-				swarm.NodeDescription{Hostname: id, Resources: swarm.Resources{MemoryBytes: 1 << 30}}, 2)
+				swarm.NodeDescription{Hostname: id, Resources: swarm.Resources{MemoryBytes: 1 << 30}},
+				cluster.CurrentFeatureLevel)
 			w.machines[id] = newMachine()
 			w.do(func() { w.must(cluster.CreateOf(n)) })
 		}

@@ -81,7 +81,7 @@ func TestPassOn(t *testing.T) {
 
 // Task 9 expects a single replica's data, and is assigned to node b.
 func TestAssign(t *testing.T) {
-	const own, level = "9", cluster.FeatureLevel(6)
+	const own = "9"
 	onA := task("1", "a", ended)
 	unreported := func(edits ...taskEdit) *cluster.Task {
 		return task("2", "b", append([]taskEdit{ended, withoutData, dataID("2")}, edits...)...)
@@ -101,10 +101,6 @@ func TestAssign(t *testing.T) {
 		"the same, but stale":            {objects{unreported(stale)}, own, false},
 		"the same, of a removed replica": {objects{unreported(removed)}, own, false},
 		"the same, on another node":      {objects{task("2", "a", ended, withoutData, dataID("2"))}, own, false},
-
-		"an older cluster":             {objects{clusterAt(level)}, "", false},
-		"there, data is left behind":   {objects{clusterAt(level), onA}, own, false},
-		"there, with an older manager": {objects{clusterAt(level), onA, managerAt("c", level)}, "", false},
 	} {
 		snap := snapshotOf(c.objects...)
 		s, slot := firstSlot(snap)

@@ -161,20 +161,20 @@ func TestBackupsLackASkippedVolumeOfAGlobalServiceUntilItIsGivenUp(t *testing.T)
 	}
 }
 
-func TestOnlyAnUnrestoredVolumeRaisesTheFeatureLevelTo5(t *testing.T) {
+func TestUnrestoredVolumesStayMarked(t *testing.T) {
 	for name, tc := range map[string]struct {
 		entry cluster.OutdatedVolume
-		want  cluster.FeatureLevel
+		want  bool
 	}{
-		"moved":           {cluster.OutdatedVolume{Node: "a", MovedTo: "b"}, 2},
-		"unrestored":      {cluster.OutdatedVolume{Node: "a", MovedTo: "a", Unrestored: true}, 5},
-		"recorded by 0.5": {cluster.OutdatedVolume{Node: "a", MovedTo: "a"}, 5},
+		"moved":           {cluster.OutdatedVolume{Node: "a", MovedTo: "b"}, false},
+		"unrestored":      {cluster.OutdatedVolume{Node: "a", MovedTo: "a", Unrestored: true}, true},
+		"recorded by 0.5": {cluster.OutdatedVolume{Node: "a", MovedTo: "a"}, true},
 	} {
 		state, c := cluster.NewState(), &cluster.Cluster{}
 		state.Restore(&cluster.Volume{Name: "logs", Outdated: []cluster.OutdatedVolume{tc.entry}})
 		changes := (&Plan{full: &fullBackup{}}).replaceNodes(state.Snapshot(), c, time.Now())
 		got := changes[0].Object.(*cluster.Volume).Outdated[0]
-		if c.FeatureLevel != tc.want || c.PastLevel2 != (tc.want > 2) || got.Unrestored != (tc.want == 5) {
+		if c.FeatureLevel != cluster.MinFeatureLevel || !c.PastLevel2 || got.Unrestored != tc.want {
 			t.Errorf("%s: level %d, PastLevel2 %t, entry %+v", name, c.FeatureLevel, c.PastLevel2, got)
 		}
 	}
