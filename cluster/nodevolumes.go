@@ -29,6 +29,7 @@ const MaxNodeVolumes = 500
 const labelVolumePrefix = "miniswarm.volume."
 
 // ReportsVolumes reports whether the node's version says which volumes it has.
+// Stored by 0.2: the description of a node that has been Down since then lists none, whatever the node has.
 func (n *Node) ReportsVolumes() bool { return n.FeatureLevel() >= 2 }
 
 // Volume returns the node's volume of that name.
