@@ -28,6 +28,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	"github.com/miniswarm/miniswarm/internal/image/imageclean"
@@ -62,21 +63,21 @@ type Config struct {
 	// StateDir is the directory of the task database. It must exist. Required.
 	StateDir string
 	// Engine runs the containers. Required.
-	Engine docker.Engine
-	// Ping asks the engine for a response, see docker.Adapter.Ping. Nil: an engine that hangs is not noticed.
+	Engine engineclient.Engine
+	// Ping asks the engine for a response, see engineclient.Adapter.Ping. Nil: an engine that hangs is not noticed.
 	Ping func(context.Context) error
-	// EngineStarted is normally [docker.Adapter.Started]. It may be nil.
+	// EngineStarted is normally [engineclient.Adapter.Started]. It may be nil.
 	EngineStarted func(context.Context) (time.Time, error)
-	// InspectExec is normally [docker.Adapter.InspectExec]; nil: commands in containers get no signals.
+	// InspectExec is normally [engineclient.Adapter.InspectExec]; nil: commands in containers get no signals.
 	InspectExec func(ctx context.Context, execID string) (container.ExecInspect, error)
-	// VolumeList finds the node's volumes, normally with the [docker.Adapter]; nil: the node reports none.
+	// VolumeList finds the node's volumes, normally with the [engineclient.Adapter]; nil: the node reports none.
 	VolumeList volumereport.Engine
 	// VolumeCopies is the engine for moves, copies, exports and imports of volumes; nil: the node refuses them.
-	VolumeCopies *docker.Adapter
+	VolumeCopies *engineclient.Adapter
 	// ImageStore tags and removes the engine's images; nil: the node cannot run images stored in the cluster, and does
 	// no image cleanup.
-	ImageStore docker.ImageStore
-	// DiscardPartialPulls is normally [docker.Adapter.DiscardPartialPulls]; nil: a power failure can damage new images.
+	ImageStore engineclient.ImageStore
+	// DiscardPartialPulls is normally [engineclient.Adapter.DiscardPartialPulls]; nil: a power failure can damage new images.
 	DiscardPartialPulls func(context.Context) error
 	// Processes finds the processes of containers while the engine is gone; nil: their tasks wait for the engine.
 	Processes docker.Processes
@@ -261,7 +262,7 @@ func New(cfg Config) (*Agent, error) {
 		turns: make(chan struct{}, maxSaves),
 	}
 	if cfg.VolumeCopies != nil {
-		a.copies = volumehost.New(docker.CopyEngine{Adapter: cfg.VolumeCopies}, cfg.StateDir, a.log)
+		a.copies = volumehost.New(engineclient.CopyEngine{Adapter: cfg.VolumeCopies}, cfg.StateDir, a.log)
 		a.copies.IsShared = isOnSharedFileSystem
 		a.copies.Filled, a.copies.RemoveContainer = a.inventory.Filled, a.logRetainer.Remove
 		a.copies.HistoryLoaded = a.Redescribe
@@ -369,10 +370,10 @@ func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 	}
 	var volumes docker.VolumeInspector
 	if a.cfg.VolumeCopies != nil {
-		volumes = docker.CopyEngine{Adapter: a.cfg.VolumeCopies}
+		volumes = engineclient.CopyEngine{Adapter: a.cfg.VolumeCopies}
 	}
 	return &docker.Runtime{
-		Engine:        reportingEngine{docker.LimitLogs(a.logRetainer, a.watcher.Epoch), a.inventory},
+		Engine:        reportingEngine{engineclient.LimitLogs(a.logRetainer, a.watcher.Epoch), a.inventory},
 		Watcher:       a.watcher,
 		Presence:      a.presence,
 		Processes:     a.cfg.Processes,

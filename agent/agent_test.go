@@ -14,12 +14,12 @@ import (
 	"github.com/docker/docker/api/types/system"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/agent/internal/dataplane"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 const (
@@ -181,10 +181,10 @@ func TestOnlyACompleteListRemovesUnknownContainers(t *testing.T) {
 	withWorld(t, func(w *world) {
 		w.engine.SetImage("web:1", fake.Program{})
 		stray := func(node, task string) {
-			c := docker.Container{Name: "c-" + task}
+			c := engineclient.Container{Name: "c-" + task}
 			c.Config = container.Config{
 				Image:  "web:1",
-				Labels: map[string]string{docker.LabelNodeID: node, docker.LabelTaskID: task, docker.LabelTaskName: c.Name},
+				Labels: map[string]string{engineclient.LabelNodeID: node, engineclient.LabelTaskID: task, engineclient.LabelTaskName: c.Name},
 			}
 			id, err := w.engine.Create(w.Context(), &c)
 			if err != nil {

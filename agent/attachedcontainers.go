@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 const (
@@ -33,7 +34,7 @@ const (
 // container with that address on the network, running or not. The engine is the source of truth, so changes that users
 // make while the agent is stopped are noticed too.
 type attachedContainers struct {
-	engine   docker.Engine
+	engine   engineclient.Engine
 	networks *docker.Networks
 	node     *nodeState
 	clients  wakeup.Signal // sent when the container of an attachment becomes known
@@ -54,11 +55,11 @@ type attachedContainers struct {
 type endpoints struct {
 	changes int       // value of attachedContainers.changes when the engine was asked
 	at      time.Time // when the engine was asked
-	all     []docker.Endpoint
+	all     []engineclient.Endpoint
 	names   map[string][]string // the engine's names of a network, by the cluster's network id
 }
 
-func newAttachedContainers(e docker.Engine, networks *docker.Networks, node *nodeState, clients wakeup.Signal,
+func newAttachedContainers(e engineclient.Engine, networks *docker.Networks, node *nodeState, clients wakeup.Signal,
 	log *slog.Logger,
 ) *attachedContainers {
 	return &attachedContainers{
@@ -76,7 +77,7 @@ func newAttachedContainers(e docker.Engine, networks *docker.Networks, node *nod
 }
 
 // on returns the containers on a network of the cluster.
-func (c *attachedContainers) on(ctx context.Context, networkID string) ([]docker.Endpoint, error) {
+func (c *attachedContainers) on(ctx context.Context, networkID string) ([]engineclient.Endpoint, error) {
 	c.mu.Lock()
 	changes := c.changes
 	c.mu.Unlock()
@@ -96,7 +97,7 @@ func (c *attachedContainers) on(ctx context.Context, networkID string) ([]docker
 	}
 	names, known := c.response.names[networkID]
 	if !known {
-		networks, err := c.engine.Networks(ctx, docker.LabelNetworkID, networkID)
+		networks, err := c.engine.Networks(ctx, engineclient.LabelNetworkID, networkID)
 		if err != nil {
 			return nil, fmt.Errorf("look up network %s in Docker Engine: %w", networkID, err)
 		}
@@ -105,7 +106,7 @@ func (c *attachedContainers) on(ctx context.Context, networkID string) ([]docker
 		}
 		c.response.names[networkID] = names
 	}
-	var on []docker.Endpoint
+	var on []engineclient.Endpoint
 	for _, e := range c.response.all {
 		if slices.Contains(names, e.Network) {
 			on = append(on, e)
@@ -212,7 +213,7 @@ func (c *attachedContainers) tasksWithoutContainer(ctx context.Context) (ids []s
 
 // disconnectAll disconnects all containers from the networks of this node, which is leaving the cluster.
 func (c *attachedContainers) disconnectAll(ctx context.Context, nodeID string) error {
-	networks, err := c.engine.Networks(ctx, docker.LabelNetworkNode, nodeID)
+	networks, err := c.engine.Networks(ctx, engineclient.LabelNetworkNode, nodeID)
 	if err != nil {
 		return fmt.Errorf("list Docker Engine's networks: %w", err)
 	}

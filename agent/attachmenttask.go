@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // attachmentTask is the [controller] of a task that attaches one container to a network. Such a task only reserves an
@@ -95,7 +96,7 @@ func (t *attachmentTask) Wait(ctx context.Context) error {
 	for {
 		shares := t.shares.Load()
 		gone, err := t.containerGone(ctx)
-		if err != nil && !errors.Is(err, docker.ErrUnavailable) && ctx.Err() == nil {
+		if err != nil && !errors.Is(err, engineclient.ErrUnavailable) && ctx.Err() == nil {
 			t.all.log.Debug("cannot check attached container, retrying", "task", t.task.ID, "err", err,
 				"effect", "the container keeps its address")
 		}
@@ -130,7 +131,7 @@ func (t *attachmentTask) containerGone(ctx context.Context) (bool, error) {
 		return !creating, nil
 	}
 	t.mu.Lock()
-	known := slices.ContainsFunc(on, func(e docker.Endpoint) bool { return e.ContainerID == t.containerID })
+	known := slices.ContainsFunc(on, func(e engineclient.Endpoint) bool { return e.ContainerID == t.containerID })
 	if !known {
 		t.containerID = on[0].ContainerID
 	}
@@ -142,7 +143,7 @@ func (t *attachmentTask) containerGone(ctx context.Context) (bool, error) {
 }
 
 // endpoints returns the containers that have the address on the network. At most one of them runs.
-func (t *attachmentTask) endpoints(ctx context.Context) ([]docker.Endpoint, error) {
+func (t *attachmentTask) endpoints(ctx context.Context) ([]engineclient.Endpoint, error) {
 	if len(t.task.NetworksAttachments) == 0 {
 		return nil, nil
 	}
@@ -151,7 +152,7 @@ func (t *attachmentTask) endpoints(ctx context.Context) ([]docker.Endpoint, erro
 		return nil, fmt.Errorf("task %s: %w", t.task.ID, err)
 	}
 	want := t.address().String()
-	return slices.DeleteFunc(on, func(e docker.Endpoint) bool { return e.Address != want }), nil
+	return slices.DeleteFunc(on, func(e engineclient.Endpoint) bool { return e.Address != want }), nil
 }
 
 // Shutdown disconnects the container from the network, because the address will be given to another container. The

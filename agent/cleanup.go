@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
 	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
 )
@@ -30,7 +31,7 @@ const (
 // node, their files, and networks.
 type cleaner struct {
 	nodeID string
-	engine docker.Engine
+	engine engineclient.Engine
 	// networks is nil if the data plane removes the engine's networks.
 	networks *docker.Networks
 	// local has the networks that no data plane removes.
@@ -63,7 +64,7 @@ func (c *cleaner) run(ctx context.Context) error {
 			pauses.Reset()
 			continue
 		}
-		if ctx.Err() == nil && !errors.Is(err, docker.ErrUnavailable) {
+		if ctx.Err() == nil && !errors.Is(err, engineclient.ErrUnavailable) {
 			c.log.Debug("cannot remove task leftovers, retrying", "err", err)
 		}
 		again = time.After(pauses.Next())
@@ -74,7 +75,7 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 	if _, _, ok := c.known(); !ok {
 		return nil
 	}
-	list, err := c.engine.List(ctx, docker.LabelNodeID, c.nodeID)
+	list, err := c.engine.List(ctx, engineclient.LabelNodeID, c.nodeID)
 	if err != nil {
 		return fmt.Errorf("list containers of this node: %w", err)
 	}
@@ -93,7 +94,7 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 	tasks, networks, _ := c.known()
 	var unknown []container.Summary
 	for _, summary := range list {
-		if !tasks[summary.Labels[docker.LabelTaskID]] && docker.HasTaskName(summary) {
+		if !tasks[summary.Labels[engineclient.LabelTaskID]] && docker.HasTaskName(summary) {
 			unknown = append(unknown, summary)
 		}
 	}
@@ -117,13 +118,13 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 }
 
 // removeContainers stops containers, all at once and each with its own grace period, and removes them.
-func removeContainers(ctx context.Context, e docker.Engine, list []container.Summary, log *slog.Logger) error {
+func removeContainers(ctx context.Context, e engineclient.Engine, list []container.Summary, log *slog.Logger) error {
 	errs := make([]error, len(list))
 	var wg sync.WaitGroup
 	for i, c := range list {
 		wg.Go(func() {
-			log.Info("removing container of unassigned task", "container", c.ID, "task", c.Labels[docker.LabelTaskID])
-			if err := e.Stop(ctx, c.ID, nil); err != nil && errors.Is(err, docker.ErrUnavailable) {
+			log.Info("removing container of unassigned task", "container", c.ID, "task", c.Labels[engineclient.LabelTaskID])
+			if err := e.Stop(ctx, c.ID, nil); err != nil && errors.Is(err, engineclient.ErrUnavailable) {
 				errs[i] = err
 				return
 			}

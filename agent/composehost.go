@@ -9,6 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stack/composehost"
 )
 
@@ -20,7 +21,7 @@ func (a *Agent) newComposeHost() *composehost.Host {
 		return nil
 	}
 	return &composehost.Host{
-		Engine: docker.CopyEngine{Adapter: a.cfg.VolumeCopies}, Replicas: a.worker.replicas, ReportRoutes: a.describer.ask,
+		Engine: engineclient.CopyEngine{Adapter: a.cfg.VolumeCopies}, Replicas: a.worker.replicas, ReportRoutes: a.describer.ask,
 		Records: &composehost.Records{Dir: filepath.Join(a.cfg.StateDir, takeoversDir)},
 	}
 }

@@ -13,15 +13,15 @@ import (
 
 	cerrdefs "github.com/containerd/errdefs"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // engineAccess gives the managers limited access to this node's engine. Below /tasks/{id} they can
 // exec into a container and copy files. The container in the path is ignored; the task's container is always used.
 type engineAccess struct {
-	engine docker.Engine
+	engine engineclient.Engine
 	// container returns the container of a task.
 	container func(taskID string) (id string, err error)
 	// oneOff reports whether a task is a one-off task. Only its container may be attached to and get signals.
@@ -55,7 +55,7 @@ func writeEngineError(w http.ResponseWriter, err error) {
 	switch {
 	case errors.As(err, &refused):
 		status = refused.Status
-	case errors.Is(err, docker.ErrUnavailable):
+	case errors.Is(err, engineclient.ErrUnavailable):
 		status = http.StatusBadGateway
 	case cerrdefs.IsNotFound(err):
 		status = http.StatusNotFound

@@ -20,10 +20,10 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // accessTest is an engine with two running containers. Docker's own client has access to that of task t1, through
@@ -44,7 +44,7 @@ func newAccessTest(t *testing.T) *accessTest {
 	g.engine.SetImage("web:1", fake.Program{})
 	for _, id := range []*string{&g.mine, &g.foreign} {
 		var err error
-		if *id, err = g.engine.Create(t.Context(), &docker.Container{Name: fmt.Sprintf("c%p", id),
+		if *id, err = g.engine.Create(t.Context(), &engineclient.Container{Name: fmt.Sprintf("c%p", id),
 			Config: container.Config{Image: "web:1"}}); err != nil {
 			t.Fatal(err)
 		}

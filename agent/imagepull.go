@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 )
 
@@ -24,7 +25,7 @@ func serveImagePull(rt *docker.Runtime) http.HandlerFunc {
 		switch err := rt.Images.Prefetch(r.Context(), image.Name, image.Auth, rt.Offline); {
 		case err == nil:
 			w.WriteHeader(http.StatusNoContent)
-		case errors.Is(err, docker.ErrUnavailable) || r.Context().Err() != nil:
+		case errors.Is(err, engineclient.ErrUnavailable) || r.Context().Err() != nil:
 			http.Error(w, err.Error(), http.StatusBadGateway)
 		default:
 			http.Error(w, err.Error(), http.StatusUnprocessableEntity)

@@ -6,7 +6,7 @@ import (
 
 	cerrdefs "github.com/containerd/errdefs"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // serveImageQuery tells the leader whether this node's engine has an image. The leader asks before it refuses an image
@@ -21,7 +21,7 @@ func (a *Agent) serveImageQuery(w http.ResponseWriter, r *http.Request) {
 }
 
 // serveImageVolumes tells the leader the VOLUME paths of each requested image that is on this node. engine may be nil.
-func serveImageVolumes(engine *docker.Adapter) http.HandlerFunc {
+func serveImageVolumes(engine *engineclient.Adapter) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var images []string
 		if err := json.NewDecoder(r.Body).Decode(&images); err != nil || engine == nil {
@@ -30,7 +30,7 @@ func serveImageVolumes(engine *docker.Adapter) http.HandlerFunc {
 		}
 		known := make(map[string][]string)
 		for _, ref := range images {
-			if paths, err := docker.ImageVolumes(r.Context(), engine, ref); err == nil {
+			if paths, err := engineclient.ImageVolumes(r.Context(), engine, ref); err == nil {
 				known[ref] = paths
 			}
 		}

@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
 )
 
@@ -30,7 +30,7 @@ func (a *Agent) Leave(ctx context.Context) error {
 	}
 	for {
 		err = a.removeAll(ctx)
-		if !errors.Is(err, docker.ErrUnavailable) || !retry.Sleep(ctx, maxRetry) {
+		if !errors.Is(err, engineclient.ErrUnavailable) || !retry.Sleep(ctx, maxRetry) {
 			break
 		}
 	}
@@ -70,7 +70,7 @@ func (a *Agent) announceLeave(ctx context.Context) {
 
 // removeAll removes the containers and networks of this node from the engine.
 func (a *Agent) removeAll(ctx context.Context) error {
-	list, err := a.cfg.Engine.List(ctx, docker.LabelNodeID, a.cfg.NodeID)
+	list, err := a.cfg.Engine.List(ctx, engineclient.LabelNodeID, a.cfg.NodeID)
 	if err != nil {
 		return fmt.Errorf("list containers of this node: %w", err)
 	}

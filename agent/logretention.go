@@ -18,10 +18,10 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/service/logretention"
 )
 
@@ -38,7 +38,7 @@ const (
 // logRetainer implements log retention. It wraps an engine, and saves the log of a task's container before removing the
 // container.
 type logRetainer struct {
-	docker.Engine
+	engineclient.Engine
 	store   *logretention.Store
 	worker  *worker
 	log     *slog.Logger
@@ -47,7 +47,7 @@ type logRetainer struct {
 	failure logthrottle.Failure
 }
 
-// Remove implements docker.Engine. It removes the container even if the log cannot be saved, unless ctx has ended.
+// Remove implements engineclient.Engine. It removes the container even if the log cannot be saved, unless ctx has ended.
 func (lr *logRetainer) Remove(ctx context.Context, id string) error {
 	var saveErr error
 	if _, done := lr.saved.Load(id); !done && lr.store.Limits().Age > 0 {
@@ -57,7 +57,7 @@ func (lr *logRetainer) Remove(ctx context.Context, id string) error {
 		return context.Cause(ctx)
 	}
 	err := lr.Engine.Remove(ctx, id)
-	if saveErr != nil && errors.Is(err, docker.ErrUnavailable) {
+	if saveErr != nil && errors.Is(err, engineclient.ErrUnavailable) {
 		return err // the next attempt reads the log again
 	}
 	if saveErr != nil && !cerrdefs.IsNotFound(saveErr) && !cerrdefs.IsNotImplemented(saveErr) {
@@ -79,7 +79,7 @@ func (lr *logRetainer) failed(err error) {
 func (lr *logRetainer) save(ctx context.Context, id string) error {
 	c, err := lr.Inspect(ctx, id)
 	limits := lr.store.Limits()
-	if err != nil || c.State.Status == container.StateCreated || !limits.Keeps(c.Config.Labels[docker.LabelServiceID]) {
+	if err != nil || c.State.Status == container.StateCreated || !limits.Keeps(c.Config.Labels[engineclient.LabelServiceID]) {
 		return err
 	}
 	select {
@@ -106,8 +106,8 @@ func (lr *logRetainer) save(ctx context.Context, id string) error {
 func (lr *logRetainer) describe(c container.InspectResponse) logretention.Task {
 	labels := c.Config.Labels
 	retained := logretention.Task{Container: c.ID}
-	retained.ID, retained.ServiceID = labels[docker.LabelTaskID], labels[docker.LabelServiceID]
-	name := strings.TrimSuffix(labels[docker.LabelTaskName], "."+retained.ID)
+	retained.ID, retained.ServiceID = labels[engineclient.LabelTaskID], labels[engineclient.LabelServiceID]
+	name := strings.TrimSuffix(labels[engineclient.LabelTaskName], "."+retained.ID)
 	slot := name[strings.LastIndexByte(name, '.')+1:]
 	retained.Slot, _ = strconv.Atoi(slot) // 0 for the id of a node
 	retained.OneOff = slot == "run"

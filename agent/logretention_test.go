@@ -13,15 +13,15 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // brokenLogs is an engine whose logs fail, or with a nil error hang.
 type brokenLogs struct {
-	docker.Engine
+	engineclient.Engine
 	err error
 }
 
@@ -33,7 +33,7 @@ func (e brokenLogs) Logs(ctx context.Context, _ string, _ container.LogsOptions)
 }
 
 // restartWith starts another agent on an engine, and has it keep the logs of svc1.
-func (w *world) restartWith(e docker.Engine) *manager {
+func (w *world) restartWith(e engineclient.Engine) *manager {
 	w.stop()
 	w.config.Engine = e
 	w.start()
@@ -135,7 +135,7 @@ func TestNodeThatCannotListItsLogsAsksForNoLimits(t *testing.T) {
 }
 
 func TestUnreadableLogKeepsNoContainer(t *testing.T) {
-	for _, err := range []error{nil, errors.New("damaged"), docker.ErrUnavailable} {
+	for _, err := range []error{nil, errors.New("damaged"), engineclient.ErrUnavailable} {
 		withWorld(t, func(w *world) {
 			m := w.restartWith(brokenLogs{w.engine, err})
 			w.crashAndRemove(m)

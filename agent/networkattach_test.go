@@ -24,6 +24,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // attaching makes the leader attach every container to network n1 with address 10.0.1.9. task returns the last
@@ -67,7 +68,7 @@ func (w *world) createContainer(t *testing.T, at *Attached) string {
 	w.engine.SetImage("app", fake.Program{})
 	id, err := w.engine.Create(
 		t.Context(),
-		&docker.Container{Name: "mine", Config: container.Config{Image: "app"}, Networks: []docker.Connection{
+		&engineclient.Container{Name: "mine", Config: container.Config{Image: "app"}, Networks: []engineclient.Connection{
 			{
 				Network: at.Network,
 				Endpoint: network.EndpointSettings{
@@ -184,7 +185,7 @@ func TestNetworkOfANewAttachmentIsNotRemoved(t *testing.T) {
 		task := w.attaching()
 		parts := func() int {
 			t.Helper()
-			list, err := w.engine.Networks(t.Context(), docker.LabelNetworkID, "n1")
+			list, err := w.engine.Networks(t.Context(), engineclient.LabelNetworkID, "n1")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -244,10 +245,10 @@ func TestErrorNamesTheContainerThatBlocksANetwork(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.engine.SetImage("app", fake.Program{})
-		stranger, err := w.engine.Create(t.Context(), &docker.Container{
+		stranger, err := w.engine.Create(t.Context(), &engineclient.Container{
 			Name:     "stranger",
 			Config:   container.Config{Image: "app"},
-			Networks: []docker.Connection{{Network: name}},
+			Networks: []engineclient.Connection{{Network: name}},
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -319,14 +320,14 @@ func TestAttachmentEndsAfterItsContainerIsDisconnected(t *testing.T) {
 	engine := &refusing{fake.New(), 1}
 	engine.SetImage("app", fake.Program{})
 	if _, err := engine.CreateNetwork(t.Context(), "front",
-		network.CreateOptions{Labels: map[string]string{docker.LabelNetworkID: "n1"}}); err != nil {
+		network.CreateOptions{Labels: map[string]string{engineclient.LabelNetworkID: "n1"}}); err != nil {
 		t.Fatal(err)
 	}
 	create := func(name string) {
 		t.Helper()
 		_, err := engine.Create(
 			t.Context(),
-			&docker.Container{Name: name, Config: container.Config{Image: "app"}, Networks: []docker.Connection{
+			&engineclient.Container{Name: name, Config: container.Config{Image: "app"}, Networks: []engineclient.Connection{
 				{
 					Network: "front",
 					Endpoint: network.EndpointSettings{
@@ -412,7 +413,7 @@ type counting struct {
 	asked atomic.Int64
 }
 
-func (c *counting) Endpoints(ctx context.Context) ([]docker.Endpoint, error) {
+func (c *counting) Endpoints(ctx context.Context) ([]engineclient.Endpoint, error) {
 	c.asked.Add(1)
 	return c.Engine.Endpoints(ctx)
 }
@@ -423,7 +424,7 @@ func TestAttachmentsShareOneResponseOfTheEngine(t *testing.T) {
 		engine := &counting{Engine: fake.New()}
 		engine.SetImage("app", fake.Program{})
 		if _, err := engine.CreateNetwork(t.Context(), "front",
-			network.CreateOptions{Labels: map[string]string{docker.LabelNetworkID: "n1"}}); err != nil {
+			network.CreateOptions{Labels: map[string]string{engineclient.LabelNetworkID: "n1"}}); err != nil {
 			t.Fatal(err)
 		}
 		front := &cluster.Network{}
@@ -437,10 +438,10 @@ func TestAttachmentsShareOneResponseOfTheEngine(t *testing.T) {
 		ended := make(chan int, n)
 		for i := range n {
 			addr := fmt.Sprintf("10.0.1.%d", 10+i)
-			id, err := engine.Create(t.Context(), &docker.Container{
+			id, err := engine.Create(t.Context(), &engineclient.Container{
 				Name:   fmt.Sprint("c", i),
 				Config: container.Config{Image: "app"},
-				Networks: []docker.Connection{
+				Networks: []engineclient.Connection{
 					{
 						Network: "front",
 						Endpoint: network.EndpointSettings{

@@ -14,10 +14,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 )
 
@@ -63,7 +63,7 @@ func describe(info system.Info) swarm.NodeDescription {
 
 // describer keeps the description of the node up to date.
 type describer struct {
-	engine  docker.Engine
+	engine  engineclient.Engine
 	tls     func() swarm.TLSInfo // may be nil
 	log     *slog.Logger
 	changed func() // called after each change
@@ -81,7 +81,7 @@ type describer struct {
 }
 
 func newDescriber(
-	e docker.Engine,
+	e engineclient.Engine,
 	hostname string,
 	tls func() swarm.TLSInfo,
 	log *slog.Logger,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
 )
 
@@ -23,7 +24,7 @@ import (
 func newProjectStore(cfg Config, blobs projectmounts.Blobs) *projectmounts.Store {
 	var volumes projectmounts.Volumes
 	if cfg.VolumeCopies != nil {
-		volumes = docker.CopyEngine{Adapter: cfg.VolumeCopies}
+		volumes = engineclient.CopyEngine{Adapter: cfg.VolumeCopies}
 	}
 	dir, _ := filepath.Abs(filepath.Join(cfg.StateDir, "files")) // the engine refuses a path that is not absolute
 	return projectmounts.New(dir, blobs, volumes)

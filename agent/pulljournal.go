@@ -13,9 +13,9 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // This file keeps a power failure from damaging the images that a node pulls.
@@ -33,7 +33,7 @@ const (
 
 // pullJournal is an engine whose new images are either on disk or absent after a crash. It is safe for concurrent use.
 type pullJournal struct {
-	docker.Engine
+	engineclient.Engine
 	cfg  Config
 	path string
 
@@ -65,7 +65,7 @@ func (j *pullJournal) Run(ctx context.Context) {
 	}
 }
 
-// Image implements docker.Engine.
+// Image implements engineclient.Engine.
 func (j *pullJournal) Image(ctx context.Context, ref string) (string, error) {
 	if err := j.undo(ctx); err != nil {
 		return "", err
@@ -73,7 +73,7 @@ func (j *pullJournal) Image(ctx context.Context, ref string) (string, error) {
 	return j.Engine.Image(ctx, ref)
 }
 
-// Pull implements docker.Engine. It does not note the update of a tag that the engine has, because removing that tag
+// Pull implements engineclient.Engine. It does not note the update of a tag that the engine has, because removing that tag
 // would leave no image for a restart without the registry.
 func (j *pullJournal) Pull(ctx context.Context, ref, auth string, responded func()) error {
 	if err := j.undo(ctx); err != nil {
@@ -118,7 +118,7 @@ func (j *pullJournal) undo(ctx context.Context) (err error) {
 	switch err = errors.Join(err, j.cfg.DiscardPartialPulls(ctx)); {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case errors.Is(err, docker.ErrUnavailable):
+	case errors.Is(err, engineclient.ErrUnavailable):
 		return err
 	case err != nil:
 		j.cfg.Logger.Warn("cannot remove interrupted pulls", "images", j.interrupted, "err", err,

@@ -10,13 +10,13 @@ import (
 
 	cerrdefs "github.com/containerd/errdefs"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // pullingEngine has the image "old", and notes what is removed.
 type pullingEngine struct {
-	docker.Engine
-	docker.ImageStore
+	engineclient.Engine
+	engineclient.ImageStore
 	pulling   func()
 	removeErr error
 	removed   []string
@@ -78,7 +78,7 @@ func TestOnlyTheInterruptedPullOfANewImageIsRemoved(t *testing.T) {
 }
 
 func TestOnlyAMissingEngineDelaysTasks(t *testing.T) {
-	for cause, want := range map[error]error{docker.ErrUnavailable: docker.ErrUnavailable, errors.New("damaged"): nil} {
+	for cause, want := range map[error]error{engineclient.ErrUnavailable: engineclient.ErrUnavailable, errors.New("damaged"): nil} {
 		dir, _ := crashDuringPull(t, "new")
 		e := &pullingEngine{removeErr: cause}
 		j := e.journal(dir)

@@ -19,9 +19,9 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab"
 )
@@ -30,7 +30,7 @@ import (
 type node struct {
 	*world
 	lab    *lab.Lab
-	engine *docker.Adapter
+	engine *engineclient.Adapter
 	image  string
 	log    *agentLog
 }
@@ -84,7 +84,7 @@ func newNode(t *testing.T) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	engine, err := docker.Open("unix://" + host.EngineSocket)
+	engine, err := engineclient.Open("unix://" + host.EngineSocket)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,10 +160,10 @@ func (n *node) end(ids ...string) {
 	n.Helper()
 	n.manager("a").assign(protocol.Assignments{RemoveTasks: ids})
 	n.eventually("containers gone", func() bool {
-		list, err := n.engine.List(n.Context(), docker.LabelNodeID, nodeID)
+		list, err := n.engine.List(n.Context(), engineclient.LabelNodeID, nodeID)
 		return err == nil &&
 			!slices.ContainsFunc(list,
-				func(c container.Summary) bool { return slices.Contains(ids, c.Labels[docker.LabelTaskID]) })
+				func(c container.Summary) bool { return slices.Contains(ids, c.Labels[engineclient.LabelTaskID]) })
 	})
 }
 
@@ -277,7 +277,7 @@ func TestOnAnEngine(t *testing.T) {
 			h.LogConfig.Config["max-size"] != "1m" {
 			t.Errorf("host config %+v", h)
 		}
-		if c.Name != "/web.1.spec" || c.Config.Labels[docker.LabelTaskName] != "web.1.spec" ||
+		if c.Name != "/web.1.spec" || c.Config.Labels[engineclient.LabelTaskName] != "web.1.spec" ||
 			c.Config.Labels["own"] != "1" {
 			t.Errorf("name %s, labels %v", c.Name, c.Config.Labels)
 		}
@@ -553,7 +553,7 @@ func TestOnAnEngine(t *testing.T) {
 			}
 			n.assignMore(n.probe("s3"))
 			n.eventually("s3 waits for the engine", func() bool {
-				return strings.Contains(m.heard().state["s3"].Err, docker.ErrUnavailable.Error())
+				return strings.Contains(m.heard().state["s3"].Err, engineclient.ErrUnavailable.Error())
 			})
 			if err := n.lab.StartEngine(t.Context(), "vm1"); err != nil {
 				t.Fatal(err)
@@ -601,7 +601,7 @@ func TestOnAnEngine(t *testing.T) {
 		if got := n.onHost("docker", "ps", "-a", "--format", "{{.Names}}"); got != "neighbour" {
 			t.Errorf("containers left: %s", got)
 		}
-		if got := n.onHost("docker", "network", "ls", "-q", "--filter", "label="+docker.LabelNetworkNode); got != "" {
+		if got := n.onHost("docker", "network", "ls", "-q", "--filter", "label="+engineclient.LabelNetworkNode); got != "" {
 			t.Errorf("networks left: %s", got)
 		}
 		if got := m.heard().left; got != n.config.Instance {

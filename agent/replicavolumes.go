@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
@@ -27,7 +28,7 @@ func (a *Agent) openReplicaStore() {
 		return
 	}
 	store := replicastore.New(replicastore.Config{
-		Engine:    docker.CopyEngine{Adapter: a.cfg.VolumeCopies},
+		Engine:    engineclient.CopyEngine{Adapter: a.cfg.VolumeCopies},
 		Tasks:     a.worker.stackReplicas,
 		Confirmed: a.worker.assignmentsApplied,
 		Unpack: func(ctx context.Context, id, dir string) error {
@@ -62,11 +63,11 @@ func (a *Agent) openReplicaStore() {
 
 // releasingEngine saves a replica's data before the container that has it is removed.
 type releasingEngine struct {
-	docker.Engine
+	engineclient.Engine
 	replicas *replicastore.Store
 }
 
-// Remove implements docker.Engine.
+// Remove implements engineclient.Engine.
 func (e releasingEngine) Remove(ctx context.Context, id string) error {
 	if err := e.replicas.Release(ctx, id); err != nil {
 		return err
@@ -110,7 +111,7 @@ func (w *worker) useReplicaVolumes(r *runner, ctl *docker.Controller, t *cluster
 	if r.noteKeptData(t); !r.keepsData.Load() {
 		return
 	}
-	ctl.BeforeCreate = func(ctx context.Context, want *docker.Container) error { return w.replicas.Prepare(ctx, t, want) }
+	ctl.BeforeCreate = func(ctx context.Context, want *engineclient.Container) error { return w.replicas.Prepare(ctx, t, want) }
 	ctl.BeforeStart = func(ctx context.Context, have container.InspectResponse) error {
 		return w.replicas.BeforeStart(ctx, t, have)
 	}

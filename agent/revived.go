@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // A container is revived if it runs although its task has ended, as after 'docker start'. Its runner kills it. Until
@@ -63,7 +64,7 @@ func (w *worker) checkNoneRevived(ctx context.Context, t *cluster.Task) error {
 		list, err := docker.RunningContainers(ctx, w.runtime.Engine, t.NodeID)
 		running := map[string]bool{}
 		for _, c := range list {
-			running[c.Labels[docker.LabelTaskID]] = true
+			running[c.Labels[engineclient.LabelTaskID]] = true
 		}
 		return running, err
 	})
@@ -122,7 +123,7 @@ func (a *Agent) StrayContainers(ctx context.Context) ([]container.Summary, error
 	}
 	list, err := docker.RunningContainers(ctx, a.cfg.Engine, a.cfg.NodeID)
 	return slices.DeleteFunc(list, func(c container.Summary) bool {
-		id := c.Labels[docker.LabelTaskID]
+		id := c.Labels[engineclient.LabelTaskID]
 		hasEnded, wasAssigned := ended[id]
 		unassigned := allKnown && !wasAssigned && a.worker.runnerOf(id) == nil
 		return !hasEnded && !unassigned

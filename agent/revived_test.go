@@ -12,9 +12,9 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // startByHand is 'docker start'.
@@ -158,7 +158,7 @@ func TestOnlyAContainerWithTheNameAndLabelsOfATaskIsStopped(t *testing.T) {
 			}
 			for _, name := range []string{"committed", "web.1.t1"} {
 				time.Sleep(time.Second)
-				if _, err := w.engine.Create(w.Context(), &docker.Container{Name: name, Config: *old.Config}); err != nil {
+				if _, err := w.engine.Create(w.Context(), &engineclient.Container{Name: name, Config: *old.Config}); err != nil {
 					w.Fatal(err)
 				}
 				w.startByHand(name)

@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	"github.com/miniswarm/miniswarm/internal/service/taskstep"
 	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
@@ -275,7 +276,7 @@ func (r *runner) recordSuccess(ctx context.Context, s taskstep.Step) {
 // retryable reports whether a step that failed with err may succeed later.
 func retryable(err error) bool {
 	temporary := []error{
-		docker.ErrUnavailable, blobfetch.ErrUnreachable, volumehost.ErrNotMounted, docker.ErrNoBridge, // something is down
+		engineclient.ErrUnavailable, blobfetch.ErrUnreachable, volumehost.ErrNotMounted, docker.ErrNoBridge, // something is down
 		docker.ErrOccupied, docker.ErrVolumeInUse, replicastore.ErrInUse, errRevived, // another container must stop first
 		context.DeadlineExceeded, context.Canceled, // the step was interrupted
 	}
@@ -471,7 +472,7 @@ func (r *runner) removeContainer(ctx context.Context) bool {
 	}
 	if _, st := r.current(); !cluster.Terminal(st.State) {
 		err := r.ctl.Shutdown(ctx)
-		for errors.Is(err, docker.ErrUnavailable) && retry.Sleep(ctx, maxRetry) {
+		for errors.Is(err, engineclient.ErrUnavailable) && retry.Sleep(ctx, maxRetry) {
 			err = r.ctl.Shutdown(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
@@ -493,7 +494,7 @@ func (r *runner) retry(ctx context.Context, operation string, op func(context.Co
 		if ctx.Err() != nil {
 			return false
 		}
-		if !errors.Is(err, docker.ErrUnavailable) {
+		if !errors.Is(err, engineclient.ErrUnavailable) {
 			if log, _ := refused.Failed(time.Now(), err.Error()); log {
 				r.log.Warn("engine operation failed, retrying", "operation", operation, "err", err,
 					"todo", "if this persists, read the engine's log: 'journalctl -u docker'")

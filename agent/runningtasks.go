@@ -10,8 +10,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // survivorsLimit is how long the first session waits for the engine's list of containers.
@@ -26,7 +26,7 @@ type runningTasks struct {
 }
 
 // list returns the ids of the tasks whose containers run and are not about to be stopped.
-func (rt *runningTasks) list(ctx context.Context, w *worker, engine docker.Engine, nodeID string) (ids []string) {
+func (rt *runningTasks) list(ctx context.Context, w *worker, engine engineclient.Engine, nodeID string) (ids []string) {
 	w.mu.Lock()
 	runners := slices.Collect(maps.Values(w.tasks))
 	w.mu.Unlock()
@@ -47,13 +47,13 @@ func isStartingOrRunning(state swarm.TaskState) bool {
 
 // withoutContainer returns those of the tasks that have no running container. It returns none if the engine does not
 // respond: containers may run without it.
-func withoutContainer(ctx context.Context, engine docker.Engine, nodeID string, tasks []string) map[string]bool {
+func withoutContainer(ctx context.Context, engine engineclient.Engine, nodeID string, tasks []string) map[string]bool {
 	if len(tasks) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, survivorsLimit)
 	defer cancel()
-	containers, err := engine.List(ctx, docker.LabelNodeID, nodeID)
+	containers, err := engine.List(ctx, engineclient.LabelNodeID, nodeID)
 	if err != nil {
 		return nil
 	}
@@ -63,7 +63,7 @@ func withoutContainer(ctx context.Context, engine docker.Engine, nodeID string, 
 	}
 	for _, c := range containers {
 		if c.State == container.StateRunning || c.State == container.StatePaused {
-			delete(lost, c.Labels[docker.LabelTaskID])
+			delete(lost, c.Labels[engineclient.LabelTaskID])
 		}
 	}
 	return lost

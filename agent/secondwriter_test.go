@@ -8,9 +8,9 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // A node loses power while it pulls an image. When it is back, the data of its tasks may have moved.
@@ -52,9 +52,9 @@ func TestATaskWaitsWhileAContainerOfAnEarlierMembershipHasItsVolume(t *testing.T
 	withWorld(t, func(w *world) {
 		w.engine.SetImage("web:1", fake.Program{})
 		mounts := []mount.Mount{{Type: mount.TypeVolume, Source: "db", Target: "/data"}}
-		old := &docker.Container{Name: "db.1.old"}
+		old := &engineclient.Container{Name: "db.1.old"}
 		old.Config.Image, old.Host.Mounts = "web:1", mounts
-		old.Config.Labels = map[string]string{docker.LabelNodeID: "earlier", docker.LabelTaskName: old.Name}
+		old.Config.Labels = map[string]string{engineclient.LabelNodeID: "earlier", engineclient.LabelTaskName: old.Name}
 		id, err := w.engine.Create(w.Context(), old)
 		if err := errors.Join(err, w.engine.Start(w.Context(), id)); err != nil {
 			w.Fatal(err)

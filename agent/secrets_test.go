@@ -22,6 +22,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 const plain = "correct horse battery staple"
@@ -193,7 +194,7 @@ func TestNoSecretStaysOnANodeThatLeaves(t *testing.T) {
 		w.engine.Vanish()
 		ctx, cancel := context.WithTimeout(w.life, time.Minute)
 		defer cancel()
-		if err := w.agent.Leave(ctx); !errors.Is(err, docker.ErrUnavailable) {
+		if err := w.agent.Leave(ctx); !errors.Is(err, engineclient.ErrUnavailable) {
 			t.Errorf("left without an engine: %v", err)
 		}
 		if ids := files(); len(ids) != 0 {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // maxExactTail is the longest tail for which lines are counted. A longer tail counts the engine's entries.
@@ -57,7 +57,7 @@ func (a *Agent) readContainerLog(
 
 // readEngineLog reads a container's log once, and returns the number of the engine's entries.
 func readEngineLog(
-	ctx context.Context, e docker.Engine, c container.InspectResponse, req protocol.LogRequest,
+	ctx context.Context, e engineclient.Engine, c container.InspectResponse, req protocol.LogRequest,
 	each func(protocol.LogMessage) error,
 ) (entries int, err error) {
 	body, err := e.Logs(ctx, c.ID, container.LogsOptions{

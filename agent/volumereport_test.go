@@ -10,19 +10,19 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/volume"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 
 // volumeEngine creates the volumes of containers, and has no events.
 type volumeEngine struct {
-	docker.Engine
+	engineclient.Engine
 	mu      sync.Mutex
 	volumes []*volume.Volume
 }
 
-func (e *volumeEngine) Create(_ context.Context, c *docker.Container) (string, error) {
+func (e *volumeEngine) Create(_ context.Context, c *engineclient.Container) (string, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.volumes = append(e.volumes, &volume.Volume{Name: c.Host.Mounts[0].Source, Driver: "local"})
@@ -57,7 +57,7 @@ func TestFirstHelloHasTheVolumes(t *testing.T) {
 
 func TestVolumeIsReportedBeforeItsContainerCanStart(t *testing.T) {
 	e, told := &volumeEngine{}, false
-	c := &docker.Container{Host: container.HostConfig{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "db"}}}}
+	c := &engineclient.Container{Host: container.HostConfig{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "db"}}}}
 	_, err := reportingEngine{e, volumereport.NewTracker(e, func() { told = true })}.Create(t.Context(), c)
 	if err != nil || !told {
 		t.Errorf("told: %v, error: %v", told, err)

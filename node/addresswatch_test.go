@@ -11,8 +11,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
-	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/hostaddr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
@@ -92,7 +92,7 @@ func TestAdvertisedAddressOfARouter(t *testing.T) {
 		t.Errorf("the node's status: %+v", st)
 	}
 	findings := n.checkup(t.Context()).Findings
-	if !has(findings, "address", doctor.Warning, "does not have the address that it advertises, 192.0.2.1") {
+	if !has(findings, "address", problems.Warning, "does not have the address that it advertises, 192.0.2.1") {
 		t.Errorf("%+v", findings)
 	}
 }

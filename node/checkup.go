@@ -15,8 +15,9 @@ import (
 	"github.com/docker/docker/api/types/system"
 
 	"github.com/miniswarm/miniswarm/agent"
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
@@ -36,9 +37,9 @@ func Machine(cfg Config) doctor.Machine {
 		StateDir:   cfg.StateDir,
 		DataPlane:  cfg.DataPlane,
 		EngineHost: cfg.Engine,
-		Leftovers:  func(ctx context.Context) []doctor.Finding { return checkUnjoined(ctx, cfg, hintWithoutDaemon) },
+		Leftovers:  func(ctx context.Context) []problems.Finding { return checkUnjoined(ctx, cfg, hintWithoutDaemon) },
 		Engine: func(ctx context.Context) (system.Info, error) {
-			engine, err := docker.Open(cfg.Engine)
+			engine, err := engineclient.Open(cfg.Engine)
 			if err != nil {
 				return system.Info{}, err
 			}
@@ -49,17 +50,17 @@ func Machine(cfg Config) doctor.Machine {
 }
 
 // checkup runs all checks of this node for 'miniswarm doctor'.
-func (n *Node) checkup(ctx context.Context) doctor.Report {
+func (n *Node) checkup(ctx context.Context) problems.Report {
 	host, _ := os.Hostname()
-	r := doctor.Report{Hostname: host, Version: n.cfg.Version, Time: time.Now()}
+	r := problems.Report{Hostname: host, Version: n.cfg.Version, Time: time.Now()}
 	state, failed := n.localState()
 	m := n.current()
 	machine := Machine(n.cfg)
 	switch {
 	case state == swarm.LocalNodeStateInactive:
-		machine.Leftovers = func(ctx context.Context) []doctor.Finding { return checkUnjoined(ctx, n.cfg, hintByLeaving) }
+		machine.Leftovers = func(ctx context.Context) []problems.Finding { return checkUnjoined(ctx, n.cfg, hintByLeaving) }
 	case m != nil && failed == nil && state != swarm.LocalNodeStateLocked:
-		machine.Leftovers = func(ctx context.Context) []doctor.Finding {
+		machine.Leftovers = func(ctx context.Context) []problems.Finding {
 			return append(m.checkLeftovers(ctx), m.checkStrayContainers(ctx)...)
 		}
 	default:
@@ -68,51 +69,51 @@ func (n *Node) checkup(ctx context.Context) doctor.Report {
 	// The checks run concurrently, so that one that hangs does not use up the time of the others.
 	ofMachine := machine.Start(ctx)
 	socket := timedcheck.Start(ctx, timedcheck.ResponseLimit, timedcheck.Check{Name: "socket", Run: n.holders.Check})
-	r.Findings = []doctor.Finding{checkState(state, failed, m)}
+	r.Findings = []problems.Finding{checkState(state, failed, m)}
 	if m != nil {
 		r.NodeID, r.Role = m.nodeID, string(swarm.NodeRoleWorker)
 		if m.manager() != nil || m.lostLog.Load() || state == swarm.LocalNodeStateLocked {
 			r.Role = string(swarm.NodeRoleManager)
 		}
 		boot := timedcheck.Start(ctx, timedcheck.NodeLimit, timedcheck.Check{
-			Name: "boot", Run: func(ctx context.Context) []doctor.Finding { return checkup.Boot(ctx, n.cfg.Engine) },
+			Name: "boot", Run: func(ctx context.Context) []problems.Finding { return checkup.Boot(ctx, n.cfg.Engine) },
 		})
 		r.Findings = slices.Concat(r.Findings, m.checkup(ctx, state, failed), boot())
 	}
 	r.Findings = slices.Concat(ofMachine(), r.Findings, socket())
-	doctor.Sort(r.Findings)
+	problems.Sort(r.Findings)
 	return r
 }
 
 // checkState checks the membership as a whole. m is nil while there is none.
-func checkState(state swarm.LocalNodeState, failed error, m *membership) doctor.Finding {
+func checkState(state swarm.LocalNodeState, failed error, m *membership) problems.Finding {
 	const check = "swarm"
 	removed, isRemoved := errors.AsType[*agent.RemovedError](failed)
 	switch {
 	case isRemoved && m != nil:
-		return doctor.Broken(check, fmt.Sprintf("1. Run 'miniswarm leave --force' here. "+
+		return problems.Broken(check, fmt.Sprintf("1. Run 'miniswarm leave --force' here. "+
 			"2. To join again, run 'miniswarm token worker' (or 'token manager') on a manager. "+
 			"3. Run 'miniswarm join --token TOKEN %s' here.",
 			m.otherManagerAddr()),
 			"%s; %s", removed.Reason, cleanUpResult(failed))
 	case failed != nil:
-		return doctor.Broken(check, "Fix the cause named above; docs/troubleshooting.md has help for some errors. "+
+		return problems.Broken(check, "Fix the cause named above; docs/troubleshooting.md has help for some errors. "+
 			"Containers keep running. The daemon retries automatically, but needs a restart to read changed settings.",
 			"this node is not working in its cluster: %v", failed)
 	case state == swarm.LocalNodeStateLocked:
-		return doctor.Broken(check, "Run 'miniswarm unlock' here with the key that you saved; "+
+		return problems.Broken(check, "Run 'miniswarm unlock' here with the key that you saved; "+
 			"'miniswarm unlock-key' on an unlocked manager shows it too. "+
 			"If the key was changed while this manager was off, it needs the former key.",
 			"this manager is locked")
 	case state == swarm.LocalNodeStateInactive:
-		return doctor.Good(check, "this machine is not part of a cluster")
+		return problems.Good(check, "this machine is not part of a cluster")
 	case state == swarm.LocalNodeStatePending, m == nil:
-		return doctor.Bad(check, "Run 'miniswarm doctor' again in a moment.", "the daemon is still starting")
+		return problems.Bad(check, "Run 'miniswarm doctor' again in a moment.", "the daemon is still starting")
 	case m.lostLog.Load():
 		problem, hint := m.logProblem()
-		return doctor.Broken(check, hint, "%s", problem)
+		return problems.Broken(check, hint, "%s", problem)
 	}
-	return doctor.Good(check, "%s", state)
+	return problems.Good(check, "%s", state)
 }
 
 // cleanUpResult says what has become of the tasks of a removed node.
@@ -125,13 +126,13 @@ func cleanUpResult(failed error) string {
 
 // checkup runs the checks that need a membership. A removed node has no managers to ask, a locked one no certificate
 // to ask with, and the agent of a failed one has ended.
-func (m *membership) checkup(ctx context.Context, state swarm.LocalNodeState, failed error) []doctor.Finding {
+func (m *membership) checkup(ctx context.Context, state swarm.LocalNodeState, failed error) []problems.Finding {
 	if state == swarm.LocalNodeStateLocked {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, timedcheck.NodeLimit)
 	defer cancel()
-	var out []doctor.Finding
+	var out []problems.Finding
 	if _, isRemoved := errors.AsType[*agent.RemovedError](failed); !isRemoved {
 		out = slices.Concat(checkup.Certificates(m.node.credentials.Current(), time.Now()), m.checkAddress(),
 			checkup.Managers(m.askManagers(ctx), doctorHintUntrusted))
@@ -146,47 +147,47 @@ func (m *membership) checkup(ctx context.Context, state swarm.LocalNodeState, fa
 }
 
 // checkAddress checks whether this machine has the address that it advertises.
-func (m *membership) checkAddress() []doctor.Finding {
+func (m *membership) checkAddress() []problems.Finding {
 	const check = "address"
 	host := m.state.Host()
 	if m.hasAdvertisedAddr() {
-		return []doctor.Finding{doctor.Good(check, "this machine has the address that it advertises, %s", host)}
+		return []problems.Finding{problems.Good(check, "this machine has the address that it advertises, %s", host)}
 	}
-	return []doctor.Finding{doctor.Bad(check,
+	return []problems.Finding{problems.Bad(check,
 		"If a router forwards that address here, no action is needed. Otherwise set MINISWARM_ADVERTISE_ADDR in "+
 			"/etc/default/miniswarm to an address of this machine, then run 'miniswarm stop && miniswarm start'.",
 		"this machine does not have the address that it advertises, %s", host)}
 }
 
-func (m *membership) checkSession() []doctor.Finding {
+func (m *membership) checkSession() []problems.Finding {
 	const check = "session"
 	if why := m.refusedReason(); why != "" {
 		why, _, _ = strings.Cut(why, ". On the copy") // the hint has these steps
-		return []doctor.Finding{doctor.Broken(check,
+		return []problems.Finding{problems.Broken(check,
 			"On the machine that is the copy: 1. Run 'miniswarm leave --force'. 2. Join again.", "%s", why)}
 	}
 	if why := m.untrustedReason(); why != "" {
-		return []doctor.Finding{doctor.Broken(check, doctorHintUntrusted, "%s", why)}
+		return []problems.Finding{problems.Broken(check, doctorHintUntrusted, "%s", why)}
 	}
 	st := m.agent.Status()
 	if st.Leader == "" {
-		return []doctor.Finding{doctor.Broken(check,
+		return []problems.Finding{problems.Broken(check,
 			"Make sure that more than half of the managers are running, and that this node can reach them. "+
 				"Containers here keep running, "+
 				"but a leader that has no contact with this node replaces them elsewhere.",
 			"this node has not heard from a leader%s", since(st.Heard))}
 	}
-	return []doctor.Finding{doctor.Good(check, "connected to the leader %s, last contact %s ago",
+	return []problems.Finding{problems.Good(check, "connected to the leader %s, last contact %s ago",
 		st.Leader, time.Since(st.Heard).Round(time.Millisecond))}
 }
 
-func (m *membership) checkDataPlane(ctx context.Context) []doctor.Finding {
+func (m *membership) checkDataPlane(ctx context.Context) []problems.Finding {
 	if m.mesh == nil {
 		return checkup.NoDataPlane(!m.node.cfg.DataPlane)
 	}
 	// The firewall comes last, because the first check may repair its rules.
 	wait := timedcheck.Start(ctx, timedcheck.NodeLimit,
-		timedcheck.Check{Name: "data plane", Run: func(ctx context.Context) []doctor.Finding {
+		timedcheck.Check{Name: "data plane", Run: func(ctx context.Context) []problems.Finding {
 			return checkup.DataPlane(ctx, m.mesh, m.agent)
 		}},
 		timedcheck.Check{Name: checkFirewall, Run: m.checkHostNetwork})

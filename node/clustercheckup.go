@@ -15,11 +15,11 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/release"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
-	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 )
 
@@ -28,14 +28,14 @@ const concurrentReports = 32
 
 // clusterCheckup runs the cluster-wide checks of 'miniswarm doctor' on the leader, and collects the report of each
 // Ready node's own checks. Unnamed volumes are Docker's anonymous volumes.
-func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
+func (lm *localManager) clusterCheckup(ctx context.Context) problems.Cluster {
 	snap := lm.store.Snapshot()
 	clocks := map[string]time.Duration{}
 	if d := lm.manager.Dispatcher(); d != nil {
 		clocks = d.ClockOffsets()
 	}
 	var mu sync.Mutex // guards c until all nodes have responded
-	var c doctor.Cluster
+	var c problems.Cluster
 	gctx, cancel := context.WithTimeout(ctx, timedcheck.ClusterLimit)
 	defer cancel()
 	var g errgroup.Group
@@ -47,7 +47,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		c.Findings = append(c.Findings, found...)
 		return nil
 	})
-	var wrongPorts []doctor.Finding
+	var wrongPorts []problems.Finding
 	g.Go(func() error {
 		ctx, cancel := context.WithTimeout(gctx, timedcheck.ResponseLimit)
 		defer cancel()
@@ -85,7 +85,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		})
 	}
 	_ = g.Wait() // no function returns an error
-	slices.SortFunc(c.Nodes, func(a, b doctor.Report) int {
+	slices.SortFunc(c.Nodes, func(a, b problems.Report) int {
 		return strings.Compare(a.Hostname+a.NodeID, b.Hostname+b.NodeID)
 	})
 	volumes := volumelist.Of(snap, time.Now())
@@ -109,7 +109,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.ReplicatedStores(snap),
 		checkup.FailoverCapacity(snap, now),
 		c.Findings)
-	doctor.Sort(c.Findings)
+	problems.Sort(c.Findings)
 	return c
 }
 
@@ -124,10 +124,10 @@ func (lm *localManager) mixedVersions() map[string][]string {
 }
 
 // nodeReport lets a node check itself.
-func (lm *localManager) nodeReport(ctx context.Context, nodeID string) (doctor.Report, error) {
+func (lm *localManager) nodeReport(ctx context.Context, nodeID string) (problems.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, timedcheck.ReportLimit)
 	defer cancel()
-	r, err := nodecall.Ask[doctor.Report](ctx, lm.manager.Dial, nodeID, http.MethodGet, protocol.PathNode+"/doctor", nil)
+	r, err := nodecall.Ask[problems.Report](ctx, lm.manager.Dial, nodeID, http.MethodGet, protocol.PathNode+"/doctor", nil)
 	if err != nil {
 		return r, cmp.Or(ctx.Err(), err) // a timeout may show as a closed stream
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
 	"github.com/miniswarm/miniswarm/manager"
 	"github.com/miniswarm/miniswarm/manager/engineapi"
-	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 // control gives the Engine API access to the cluster while this machine is a manager. The embedded manager has most
@@ -27,17 +26,14 @@ type control struct {
 	lm *localManager
 }
 
-// Control implements engineapi.Local.
-func (n *Node) Control() (engineapi.Control, error) { return n.activeManager() }
-
 // Electing implements engineapi.Elections.
 func (n *Node) Electing() bool {
 	lm := n.manager()
 	return lm != nil && lm.store.Electing()
 }
 
-// activeManager returns this machine's manager, or why there is none.
-func (n *Node) activeManager() (engineapi.Manager, error) {
+// Control implements engineapi.Local. It returns this machine's manager, or why there is none.
+func (n *Node) Control() (engineapi.Manager, error) {
 	n.mu.Lock()
 	m, local, failed, soon := n.membership, n.local, n.failed, n.becomingManager
 	n.mu.Unlock()
@@ -97,7 +93,7 @@ func (n *Node) SettleAttachments(ctx context.Context) {
 	}
 }
 
-// Leader implements engineapi.Control. An elected manager counts as the leader only once its loops run: before, it
+// Leader implements engineapi.Manager. An elected manager counts as the leader only once its loops run: before, it
 // has no dispatcher to respond with.
 func (c control) Leader() (self bool, nodeID, addr string) {
 	self, nodeID, addr = c.Manager.Leader()
@@ -107,55 +103,39 @@ func (c control) Leader() (self bool, nodeID, addr string) {
 	return self, nodeID, addr
 }
 
-// Forward implements engineapi.Control.
+// Forward implements engineapi.Manager.
 func (c control) Forward(nodeID string) http.RoundTripper { return c.m.transports.to(nodeID) }
 
-// Read implements engineapi.Control.
+// Read implements engineapi.Manager.
 func (c control) Read(ctx context.Context) (*cluster.Snapshot, error) { return c.lm.store.Read(ctx) }
 
-// Stale implements engineapi.Control.
+// Stale implements engineapi.Manager.
 func (c control) Stale() (*cluster.Snapshot, time.Duration, bool) { return c.lm.store.Stale() }
 
-// Update implements engineapi.Control.
+// Update implements engineapi.Manager.
 func (c control) Update(ctx context.Context, fn func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error) {
 	return c.lm.store.Update(ctx, fn)
 }
 
-// Watch implements engineapi.Control.
+// Watch implements engineapi.Manager.
 func (c control) Watch() (*cluster.Snapshot, <-chan []cluster.Event, func()) {
 	w := c.lm.store.Watch(1024)
 	return w.Start, w.Events(), w.Close
 }
 
-// IDs implements engineapi.Control.
+// IDs implements engineapi.Manager.
 func (c control) IDs() cluster.IDs { return c.m.node.ids }
 
-// Members implements engineapi.Control.
+// Members implements engineapi.Manager.
 func (c control) Members() []protocol.Member { return c.lm.store.Members() }
 
-// RollCall implements engineapi.Control.
+// RollCall implements engineapi.Manager.
 func (c control) RollCall(ctx context.Context) error { return c.lm.store.RollCall(ctx) }
 
-// LogIndexes implements engineapi.FrameSource.
+// LogIndexes implements engineapi.Manager.
 func (c control) LogIndexes(ctx context.Context) (map[uint64]uint64, error) {
 	return c.lm.store.LogIndexes(ctx)
 }
 
-// Images implements engineapi.ImageSource.
+// Images implements engineapi.Manager.
 func (c control) Images() *imagestore.Store { return c.lm.images }
-
-// Explain implements engineapi.Control. It loads the snapshot into a new scheduler, and returns where that would place
-// the task.
-func (c control) Explain(snap *cluster.Snapshot, t *cluster.Task) scheduler.Decision {
-	accounts := scheduler.New()
-	for n := range snap.Nodes() {
-		accounts.SetNode(n)
-	}
-	for n := range snap.Networks() {
-		accounts.SetNetwork(n)
-	}
-	for other := range snap.Tasks() {
-		accounts.SetTask(nil, other)
-	}
-	return accounts.Explain(t, time.Now())
-}

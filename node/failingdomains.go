@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
-	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 )
 
@@ -25,7 +25,7 @@ import (
 const portsTimeout = 2 * time.Second
 
 // wrongPorts asks the nodes whether replicas listen on the ports of their domains.
-func (lm *localManager) wrongPorts(ctx context.Context) (found []doctor.Finding) {
+func (lm *localManager) wrongPorts(ctx context.Context) (found []problems.Finding) {
 	snap := lm.store.Snapshot()
 	var mu sync.Mutex
 	ofPorts := map[string][]string{} // by service; guarded by mu
@@ -54,7 +54,7 @@ func (lm *localManager) wrongPorts(ctx context.Context) (found []doctor.Finding)
 	return found
 }
 
-// FailingDomains implements engineapi.ProxyChecker.
+// FailingDomains implements engineapi.Manager.
 func (c control) FailingDomains(ctx context.Context) (texts []string) {
 	ctx, cancel := context.WithTimeout(ctx, portsTimeout)
 	defer cancel()
@@ -69,7 +69,7 @@ func (c control) FailingDomains(ctx context.Context) (texts []string) {
 	return texts
 }
 
-// CheckProxies implements engineapi.ProxyChecker.
+// CheckProxies implements engineapi.Manager.
 func (c control) CheckProxies(ctx context.Context) (all, takenPorts []api.ServiceWarning) {
 	d := c.Dispatcher()
 	if d == nil {

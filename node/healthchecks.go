@@ -9,7 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/node/health"
 )
 
@@ -80,7 +80,7 @@ func (n *Node) readyChecks() []health.Check {
 		}},
 		health.Check{Name: "engine", Ask: func(ctx context.Context) error {
 			if err := m.engine.Ping(ctx); err != nil {
-				reason := strings.TrimPrefix(err.Error(), docker.ErrUnavailable.Error()+": ")
+				reason := strings.TrimPrefix(err.Error(), engineclient.ErrUnavailable.Error()+": ")
 				return fmt.Errorf("the Docker Engine at %s is not responding: %s", n.cfg.Engine, reason)
 			}
 			return nil

@@ -9,13 +9,13 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
-	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 	"github.com/miniswarm/miniswarm/node/internal/enginefit"
 )
@@ -58,8 +58,8 @@ func (n *Node) checkEngine(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if info, err := Machine(n.cfg).Engine(ctx); err == nil && docker.Rootless(info) {
-		return apierror.BadRequest("%v", docker.ErrRootless)
+	if info, err := Machine(n.cfg).Engine(ctx); err == nil && engineclient.Rootless(info) {
+		return apierror.BadRequest("%v", engineclient.ErrRootless)
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func (n *Node) explainListen(ctx context.Context, addr string, err error) error 
 }
 
 // checkEngineFit reports an engine that init and join accept, although not everything works with it.
-func (n *Node) checkEngineFit(ctx context.Context) []doctor.Finding {
+func (n *Node) checkEngineFit(ctx context.Context) []problems.Finding {
 	info, _ := Machine(n.cfg).Engine(ctx) // an engine that does not respond may start later
 	return enginefit.Findings(info, n.cfg.Engine)
 }
@@ -85,15 +85,15 @@ func (n *Node) checkEngineFit(ctx context.Context) []doctor.Finding {
 const checkFirewall = "firewall"
 
 // checkNewNode makes the checks that init and join print.
-func (n *Node) checkNewNode(ctx context.Context) []doctor.Finding {
+func (n *Node) checkNewNode(ctx context.Context) []problems.Finding {
 	m := n.current()
 	if m == nil {
-		return []doctor.Finding{}
+		return []problems.Finding{}
 	}
 	engine := timedcheck.Start(ctx, timedcheck.ResponseLimit,
 		timedcheck.Check{Name: enginefit.Check, Run: n.checkEngineFit},
 		timedcheck.Check{Name: checkLeftovers, Run: m.checkLeftovers})
-	found := []doctor.Finding{}
+	found := []problems.Finding{}
 	if m.mesh != nil {
 		found = timedcheck.Start(ctx, timedcheck.NodeLimit, timedcheck.Check{Name: checkFirewall, Run: m.checkNewNetwork})()
 	}
@@ -101,11 +101,11 @@ func (n *Node) checkNewNode(ctx context.Context) []doctor.Finding {
 }
 
 // checkNewNetwork is checkHostNetwork on a new node. The check needs the node's first network, and waits for it.
-func (m *membership) checkNewNetwork(ctx context.Context) []doctor.Finding {
+func (m *membership) checkNewNetwork(ctx context.Context) []problems.Finding {
 	for began := time.Now(); m.mesh.Stats().Networks == 0; {
 		routing := m.agent.Status().Routing
 		if !expectsNetwork(routing.Applied, routing.Err, time.Since(began)) || !retry.Sleep(ctx, 20*time.Millisecond) {
-			return append(m.checkHostNetwork(ctx), doctor.Bad(checkFirewall, "Run 'miniswarm doctor' in a minute.",
+			return append(m.checkHostNetwork(ctx), problems.Bad(checkFirewall, "Run 'miniswarm doctor' in a minute.",
 				"the firewall was not checked for container traffic, because this node has no overlay network yet"))
 		}
 	}
@@ -124,7 +124,7 @@ func expectsNetwork(applied bool, err error, waited time.Duration) bool {
 }
 
 // checkHostNetwork checks whether the machine's own routes and firewalls are in the cluster's way.
-func (m *membership) checkHostNetwork(ctx context.Context) []doctor.Finding {
+func (m *membership) checkHostNetwork(ctx context.Context) []problems.Finding {
 	var manager netip.AddrPort
 	if listen, err := netip.ParseAddrPort(m.state.ListenAddr); err == nil && m.manager() != nil {
 		manager = netip.AddrPortFrom(m.state.Host(), listen.Port())

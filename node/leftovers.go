@@ -16,8 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
-	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
@@ -35,23 +36,23 @@ const (
 )
 
 // checkUnjoined finds the leftovers on a machine that is in no cluster. It needs no daemon.
-func checkUnjoined(ctx context.Context, cfg Config, hint string) []doctor.Finding {
+func checkUnjoined(ctx context.Context, cfg Config, hint string) []problems.Finding {
 	if _, err := os.Stat(filepath.Join(cfg.StateDir, statedir.StateFile)); !errors.Is(err, fs.ErrNotExist) ||
 		!cfg.DataPlane || ingress.Taken() || hasLog(cfg.StateDir) { // a recovery from the log adopts the containers
 		return nil
 	}
 	if left, _, _ := findLeftovers(ctx, cfg.Engine, ""); len(left) > 0 { // the engine has a check of its own
-		return []doctor.Finding{doctor.Bad(checkLeftovers, hint, "%s", stillRunning(left))}
+		return []problems.Finding{problems.Bad(checkLeftovers, hint, "%s", stillRunning(left))}
 	}
 	if ingress.HasRules() {
-		return []doctor.Finding{doctor.Bad(checkLeftovers, hint,
+		return []problems.Finding{problems.Bad(checkLeftovers, hint,
 			"this machine still has the firewall rules of an earlier membership in a cluster")}
 	}
 	return nil
 }
 
 // checkLeftovers finds the containers of earlier memberships.
-func (m *membership) checkLeftovers(ctx context.Context) []doctor.Finding {
+func (m *membership) checkLeftovers(ctx context.Context) []problems.Finding {
 	if m.mesh == nil && ingress.Taken() {
 		return nil
 	}
@@ -63,20 +64,20 @@ func (m *membership) checkLeftovers(ctx context.Context) []doctor.Finding {
 	for _, c := range left {
 		ids += fmt.Sprintf(" %.12s", c.ID)
 	}
-	return []doctor.Finding{doctor.Bad(checkLeftovers,
+	return []problems.Finding{problems.Bad(checkLeftovers,
 		"No service controls them, and tasks that need their volumes wait. "+
 			"On that machine, run 'docker stop"+ids+" && docker rm"+ids+"'. The volumes stay.",
 		"%s", stillRunning(left))}
 }
 
 // checkStrayContainers finds the containers of this membership that run without a task.
-func (m *membership) checkStrayContainers(ctx context.Context) (found []doctor.Finding) {
+func (m *membership) checkStrayContainers(ctx context.Context) (found []problems.Finding) {
 	stray, _ := m.agent.StrayContainers(ctx) // the engine has a check of its own
 	for _, c := range stray {
 		hint := fmt.Sprintf("The node is trying to stop it. Until then, it may share volumes with its replacement. "+
 			"If this persists, run 'docker kill %.12s' on that node, and read 'journalctl -u docker'.", c.ID)
-		found = append(found, doctor.Bad(checkLeftovers, hint,
-			"container %s runs although its task has ended", c.Labels[docker.LabelTaskName]))
+		found = append(found, problems.Bad(checkLeftovers, hint,
+			"container %s runs although its task has ended", c.Labels[engineclient.LabelTaskName]))
 	}
 	return found
 }
@@ -84,7 +85,7 @@ func (m *membership) checkStrayContainers(ctx context.Context) (found []doctor.F
 func stillRunning(left []container.Summary) string {
 	var names []string
 	for _, c := range left {
-		names = append(names, c.Labels[docker.LabelTaskName])
+		names = append(names, c.Labels[engineclient.LabelTaskName])
 	}
 	slices.Sort(names)
 	return "containers of this machine's earlier membership in a cluster still run: " + strings.Join(names, ", ")
@@ -92,7 +93,7 @@ func stillRunning(left []container.Summary) string {
 
 // findLeftovers returns [docker.Leftovers], and the ids of the nodes that have such containers or any network.
 func findLeftovers(ctx context.Context, host, nodeID string) (left []container.Summary, nodes []string, err error) {
-	engine, err := docker.Open(host)
+	engine, err := engineclient.Open(host)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -101,11 +102,11 @@ func findLeftovers(ctx context.Context, host, nodeID string) (left []container.S
 		return nil, nil, err
 	}
 	for _, c := range left {
-		nodes = append(nodes, c.Labels[docker.LabelNodeID])
+		nodes = append(nodes, c.Labels[engineclient.LabelNodeID])
 	}
-	networks, err := engine.Networks(ctx, docker.LabelNetworkNode, "")
+	networks, err := engine.Networks(ctx, engineclient.LabelNetworkNode, "")
 	for _, n := range networks {
-		nodes = append(nodes, n.Labels[docker.LabelNetworkNode])
+		nodes = append(nodes, n.Labels[engineclient.LabelNetworkNode])
 	}
 	slices.Sort(nodes)
 	// An id becomes the name of a directory that is removed.

@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
 	"github.com/miniswarm/miniswarm/internal/metrics/meter"
 	"github.com/miniswarm/miniswarm/internal/network/sockdiag"
@@ -40,7 +41,7 @@ func (m *membership) prepareAgent() error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("cannot create the agent's directory: %w", err)
 	}
-	engine, err := docker.Open(m.node.cfg.Engine)
+	engine, err := engineclient.Open(m.node.cfg.Engine)
 	if err != nil {
 		return fmt.Errorf("cannot use the Docker Engine: %w; "+
 			"check the daemon's --engine (MINISWARM_ENGINE in /etc/default/miniswarm)", err)
@@ -81,7 +82,7 @@ func (m *membership) prepareAgent() error {
 	}
 	measureUsage(&cfg)
 	cfg.EngineStarted, cfg.InspectExec = engine.Started, engine.InspectExec
-	cfg.VolumeCopies, cfg.ImageStore = engine, docker.NewImageStore(engine, doctor.EngineDirs)
+	cfg.VolumeCopies, cfg.ImageStore = engine, engineclient.NewImageStore(engine, doctor.EngineDirs)
 	cfg.DiscardPartialPulls = engine.DiscardPartialPulls
 	if m.node.cfg.DataPlane {
 		if err := m.openDataPlane(&cfg, networks); err != nil {

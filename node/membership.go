@@ -15,11 +15,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/agent"
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/names"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 	"github.com/miniswarm/miniswarm/node/role"
@@ -38,7 +38,7 @@ type membership struct {
 	logger *slog.Logger
 
 	agent   *agent.Agent
-	engine  *docker.Adapter
+	engine  *engineclient.Adapter
 	mesh    *ingress.Mesh // nil without a data plane
 	names   *names.Server // idle without a data plane
 	renewer *identity.Renewer

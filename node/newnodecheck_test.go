@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 func TestNewNodeWaitsForASlowNetwork(t *testing.T) {
@@ -18,7 +18,7 @@ func TestNewNodeWaitsForASlowNetwork(t *testing.T) {
 		{false, nil, 30 * time.Second, true},
 		{true, context.DeadlineExceeded, 30 * time.Second, true},
 		{false, context.DeadlineExceeded, time.Minute, false},
-		{false, docker.ErrUnavailable, 0, false},
+		{false, engineclient.ErrUnavailable, 0, false},
 		{true, nil, time.Second, true},
 		{true, nil, 30 * time.Second, false},
 	} {

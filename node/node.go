@@ -164,7 +164,7 @@ func New(cfg Config) (*Node, error) {
 
 		ResolvConfDir: filepath.Join(cfg.StateDir, statedir.AgentDir, "dns"),
 		Elections:     n,
-	}, n.activeManager)
+	})
 	if err != nil {
 		return nil, fmt.Errorf("the daemon cannot start: %w", err)
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
-	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 )
 
@@ -40,18 +39,18 @@ type problemCollector struct {
 	// rounds asks run to renew the reports, and to close the channel then.
 	rounds chan chan struct{}
 
-	mu       sync.Mutex               // guards the rest
-	reports  map[string]doctor.Report // by node id; without the good findings
+	mu       sync.Mutex                 // guards the rest
+	reports  map[string]problems.Report // by node id; without the good findings
 	asked    map[string]time.Time
 	changing map[string]bool
 	pending  map[string]bool // nodes that run is asking
-	ofCAs    []doctor.Finding
+	ofCAs    []problems.Finding
 }
 
 func newProblemCollector(lm *localManager) *problemCollector {
 	return &problemCollector{
 		lm: lm, rounds: make(chan chan struct{}), pending: map[string]bool{},
-		reports: map[string]doctor.Report{}, asked: map[string]time.Time{}, changing: map[string]bool{},
+		reports: map[string]problems.Report{}, asked: map[string]time.Time{}, changing: map[string]bool{},
 	}
 }
 
@@ -59,8 +58,8 @@ func newProblemCollector(lm *localManager) *problemCollector {
 // cannot be evaluated.
 func (s *problemCollector) findings(
 	snap *cluster.Snapshot, volumes *volumelist.List, now time.Time,
-) (found []doctor.Finding, unknown []string) {
-	var failing, load []doctor.Finding
+) (found []problems.Finding, unknown []string) {
+	var failing, load []problems.Finding
 	s.lm.manager.Usage(func(h *usage.History) {
 		failing, unknown = checkup.FailingDomains(h, snap, now)
 		failing = append(failing, problems.HungReplicas(h, snap)...)
@@ -83,7 +82,7 @@ func (s *problemCollector) findings(
 
 // survey returns the list of problems, and the same list as input for alerts. It waits for the reports that are due
 // until ctx ends.
-func (s *problemCollector) survey(ctx context.Context) ([]doctor.Finding, notify.Survey) {
+func (s *problemCollector) survey(ctx context.Context) ([]problems.Finding, notify.Survey) {
 	done := make(chan struct{})
 	select {
 	case s.rounds <- done:
@@ -153,7 +152,7 @@ func (s *problemCollector) due(snap *cluster.Snapshot) (ids []string) {
 	defer s.mu.Unlock()
 	ready := func(id string) bool { n := snap.Node(id); return n != nil && n.Status.State == swarm.NodeStateReady }
 	maps.DeleteFunc(s.asked, func(id string, _ time.Time) bool { return !ready(id) })
-	maps.DeleteFunc(s.reports, func(id string, _ doctor.Report) bool { return !ready(id) })
+	maps.DeleteFunc(s.reports, func(id string, _ problems.Report) bool { return !ready(id) })
 	end := func(id string) time.Time {
 		if s.changing[id] {
 			return s.asked[id].Add(changingLifetime)
@@ -174,16 +173,16 @@ func (s *problemCollector) due(snap *cluster.Snapshot) (ids []string) {
 }
 
 // ask returns a new report of a node, and keeps it for the list.
-func (s *problemCollector) ask(ctx context.Context, snap *cluster.Snapshot, id string) (doctor.Report, error) {
+func (s *problemCollector) ask(ctx context.Context, snap *cluster.Snapshot, id string) (problems.Report, error) {
 	r, err := s.lm.nodeReport(ctx, id)
 	if errors.Is(ctx.Err(), context.Canceled) { // that says nothing about the node
 		return r, err
 	}
 	checkup.NamePeers(snap, r.Findings)
-	timedOut := slices.DeleteFunc(slices.Clone(r.Findings), func(f doctor.Finding) bool { return !f.TimedOut })
+	timedOut := slices.DeleteFunc(slices.Clone(r.Findings), func(f problems.Finding) bool { return !f.TimedOut })
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.reports[id], s.asked[id] = doctor.Report{Findings: append(problems.List(r.Findings), timedOut...)}, time.Now()
+	s.reports[id], s.asked[id] = problems.Report{Findings: append(problems.List(r.Findings), timedOut...)}, time.Now()
 	if err != nil {
 		delete(s.reports, id)
 	}

@@ -17,9 +17,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/identity"
-	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
@@ -224,7 +224,7 @@ func TestFailedManagerIsReplaced(t *testing.T) {
 		t.Error("the log does not name miniswarm's commands")
 	}
 	findings := back.checkup(t.Context()).Findings
-	if !has(findings, "swarm", doctor.Failure, "it was removed") {
+	if !has(findings, "swarm", problems.Failure, "it was removed") {
 		t.Errorf("doctor: %+v", findings)
 	}
 	for _, f := range findings {
@@ -273,7 +273,7 @@ func TestCopiedMachineIsRefused(t *testing.T) {
 			t.Error("the copy reports the original's node ID as its own")
 		}
 		findings := copied.checkup(t.Context()).Findings
-		if !has(findings, "session", doctor.Failure, "already connected from another machine") {
+		if !has(findings, "session", problems.Failure, "already connected from another machine") {
 			t.Errorf("doctor on the copy: %+v", findings)
 		}
 		c.awaitSession(original)

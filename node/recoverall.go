@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumehost"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
@@ -43,7 +44,7 @@ func (n *Node) recoverAll(ctx context.Context, req backup.RecoverRequest, from *
 			"replaces no live data. For one volume, use 'miniswarm volume import VOLUME NODE --from-backup FILE'. " +
 			"To give up this machine's cluster, or to end a trial, first run 'miniswarm leave --force'")
 	}
-	engine, err := docker.Open(n.cfg.Engine)
+	engine, err := engineclient.Open(n.cfg.Engine)
 	if err != nil {
 		return nil, fmt.Errorf(recovery.NotBegun+"%w", err)
 	}
@@ -57,7 +58,7 @@ func (n *Node) recoverAll(ctx context.Context, req backup.RecoverRequest, from *
 		return nil, fmt.Errorf(recovery.NotBegun+"%w", err)
 	}
 	origin := fmt.Sprint(from.Backup.ClusterID, " ", from.Backup.Taken.UnixNano())
-	volumes, err := volumehost.NewRestore(ctx, docker.CopyEngine{Adapter: engine}, origin, req.ReplaceVolumes,
+	volumes, err := volumehost.NewRestore(ctx, engineclient.CopyEngine{Adapter: engine}, origin, req.ReplaceVolumes,
 		n.cfg.Logger)
 	if err != nil {
 		return nil, fmt.Errorf(recovery.NotBegun+"%w", err)

@@ -11,7 +11,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 // This file maintains the containers that mount the daemon's socket, such as Traefik or Portainer: it
@@ -35,7 +36,7 @@ func (h socketHolders) list(ctx context.Context) ([]container.InspectResponse, e
 	if h.Socket == nil {
 		return nil, nil
 	}
-	engine, err := docker.Open(h.Engine)
+	engine, err := engineclient.Open(h.Engine)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +48,7 @@ func (h socketHolders) list(ctx context.Context) ([]container.InspectResponse, e
 // lack of the socket. It waits for the engine until ctx ends.
 func (h socketHolders) Renew(ctx context.Context, log *slog.Logger) {
 	all, err := h.list(ctx)
-	for errors.Is(err, docker.ErrUnavailable) {
+	for errors.Is(err, engineclient.ErrUnavailable) {
 		if !retry.Sleep(ctx, holderRetryPause) {
 			return
 		}
@@ -83,7 +84,7 @@ func failedToRestart(c container.InspectResponse) bool {
 }
 
 func (h socketHolders) start(ctx context.Context, c container.InspectResponse, log *slog.Logger) {
-	engine, err := docker.Open(h.Engine)
+	engine, err := engineclient.Open(h.Engine)
 	if err == nil {
 		defer engine.Close()
 		err = engine.Start(ctx, c.ID)
@@ -98,29 +99,29 @@ func (h socketHolders) start(ctx context.Context, c container.InspectResponse, l
 }
 
 // Check names the containers that should reach the daemon, and do not.
-func (h socketHolders) Check(ctx context.Context) []doctor.Finding {
+func (h socketHolders) Check(ctx context.Context) []problems.Finding {
 	const check = "socket"
 	all, _ := h.list(ctx) // another check reports an engine that does not respond
-	var out []doctor.Finding
+	var out []problems.Finding
 	var served []string
 	for _, c := range all {
 		hint := "Run 'docker restart " + containerName(c) + "' on that node."
-		if service := c.Config.Labels[docker.LabelServiceName]; service != "" {
+		if service := c.Config.Labels[engineclient.LabelServiceName]; service != "" {
 			hint = "Run 'miniswarm service update --force " + service + "' on a manager."
 		}
 		switch {
 		case h.Socket.IsDead(c):
-			out = append(out, doctor.Bad(check, hint, "container %s holds a stale socket in place of %s, "+
+			out = append(out, problems.Bad(check, hint, "container %s holds a stale socket in place of %s, "+
 				"so it cannot reach the daemon", containerName(c), h.Socket.Path))
 		case c.State.Running:
 			served = append(served, containerName(c))
 		case c.State.Error != "" && c.HostConfig != nil && !c.HostConfig.RestartPolicy.IsNone():
-			out = append(out, doctor.Bad(check, hint, "container %s mounts %s and did not start, "+
+			out = append(out, problems.Bad(check, hint, "container %s mounts %s and did not start, "+
 				"perhaps because the engine tried that before the daemon ran", containerName(c), h.Socket.Path))
 		}
 	}
 	if len(served) > 0 {
-		out = append(out, doctor.Good(check, "containers with the daemon's socket: %s", strings.Join(served, ", ")))
+		out = append(out, problems.Good(check, "containers with the daemon's socket: %s", strings.Join(served, ", ")))
 	}
 	return out
 }

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/node/health"
 )
 
@@ -38,7 +38,7 @@ func (n *Node) statusPages() http.Handler {
 		ctx, cancel := context.WithTimeout(ctx, listTimeout)
 		defer cancel()
 		list, _ := lm.problemCollector.survey(ctx)
-		return append([]doctor.Finding{}, list...)
+		return append([]problems.Finding{}, list...)
 	}))
 	mux.HandleFunc("GET /versions", func(w http.ResponseWriter, _ *http.Request) {
 		var mixed map[string][]string

@@ -12,9 +12,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
-	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
 // page gets a page from a node's socket.
@@ -36,10 +36,10 @@ func get(t *testing.T, tr http.RoundTripper, url string) (int, string) {
 }
 
 // has looks for a finding. A finding that is not ok must come with a hint.
-func has(fs []doctor.Finding, check string, level doctor.Level, says string) bool {
-	return slices.ContainsFunc(fs, func(f doctor.Finding) bool {
+func has(fs []problems.Finding, check string, level problems.Level, says string) bool {
+	return slices.ContainsFunc(fs, func(f problems.Finding) bool {
 		return f.Check == check && f.Level == level && strings.Contains(f.Says, says) &&
-			(level == doctor.Ok) == (f.Cure == "")
+			(level == problems.Ok) == (f.Cure == "")
 	})
 }
 
@@ -75,7 +75,7 @@ func TestStatusOfANodeWithoutCluster(t *testing.T) {
 	}
 	n.setState(swarm.LocalNodeStateLocked, nil)
 	checkPage(t, n, "/readyz", http.StatusServiceUnavailable, "the state of this node is locked")
-	if r := n.checkup(t.Context()); !has(r.Findings, "swarm", doctor.Failure, "locked") {
+	if r := n.checkup(t.Context()); !has(r.Findings, "swarm", problems.Failure, "locked") {
 		t.Errorf("doctor on a locked manager: %+v", r)
 	}
 }
@@ -141,22 +141,22 @@ func TestStatusInACluster(t *testing.T) {
 // checkReports checks the reports for 'miniswarm doctor' of a worker and its leader.
 func checkReports(t *testing.T, leader, worker *Node) error {
 	t.Helper()
-	var report doctor.Report
+	var report problems.Report
 	_, body := page(t, worker, "/miniswarm/doctor")
 	must(t, json.Unmarshal([]byte(body), &report))
 	fs := report.Findings
-	if report.NodeID != worker.Info().NodeID || report.Role != "worker" || fs[0].Level != doctor.Failure ||
-		!has(fs, "engine", doctor.Failure, "is not responding") ||
-		!has(fs, "session", doctor.Ok, leader.current().state.AdvertiseAddr) ||
-		!has(fs, "managers", doctor.Ok, "manager "+leader.current().state.AdvertiseAddr+" is reachable") ||
-		!has(fs, "clock", doctor.Ok, "") || !has(fs, "certificate", doctor.Ok, "") {
+	if report.NodeID != worker.Info().NodeID || report.Role != "worker" || fs[0].Level != problems.Failure ||
+		!has(fs, "engine", problems.Failure, "is not responding") ||
+		!has(fs, "session", problems.Ok, leader.current().state.AdvertiseAddr) ||
+		!has(fs, "managers", problems.Ok, "manager "+leader.current().state.AdvertiseAddr+" is reachable") ||
+		!has(fs, "clock", problems.Ok, "") || !has(fs, "certificate", problems.Ok, "") {
 		return fmt.Errorf("the worker's report: %s", body)
 	}
-	var all doctor.Cluster
+	var all problems.Cluster
 	_, body = page(t, leader, "/miniswarm/doctor/cluster")
 	must(t, json.Unmarshal([]byte(body), &all))
-	if len(all.Nodes) != 2 || !has(all.Findings, "quorum", doctor.Ok, "one manager") ||
-		!has(all.Findings, "nodes", doctor.Failure, "is disconnected: its Docker Engine is not responding") {
+	if len(all.Nodes) != 2 || !has(all.Findings, "quorum", problems.Ok, "one manager") ||
+		!has(all.Findings, "nodes", problems.Failure, "is disconnected: its Docker Engine is not responding") {
 		return fmt.Errorf("the cluster's report: %s", body)
 	}
 	return nil

@@ -7,8 +7,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
-	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
 // A node was off while the root CA rotated, and was removed so that the rotation could end. No manager that the node
@@ -39,7 +39,7 @@ func TestNodeRemovedDuringARootRotationSaysSo(t *testing.T) {
 	}
 	advice := map[string]string{}
 	for _, f := range n.checkup(t.Context()).Findings {
-		if f.Level != doctor.Ok {
+		if f.Level != problems.Ok {
 			advice[f.Check] = f.Cure
 		}
 	}

@@ -10,9 +10,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // reportsIPv4 lists networks as engines from 28 on do.
@@ -39,18 +40,18 @@ func TestGatewayModeAfterAnEngineUpgrade(t *testing.T) {
 		{"27.5.1", "29.1.0", "nftables", false, ""},
 	} {
 		e := reportsIPv4{fake.New()}
-		networks := docker.NewNetworks(e, "node")
+		networks := bridges.NewNetworks(e, "node")
 		n := swarm.Network{ID: "net", Spec: swarm.NetworkSpec{Ingress: tc.ingress}}
 		for _, version := range []string{tc.from, tc.to} {
 			e.SetInfo(func(i *system.Info) {
 				i.ServerVersion, i.FirewallBackend = version, &system.FirewallInfo{Driver: tc.backend}
 			})
 			n.Spec.Name = "app"
-			if _, err := networks.Make(t.Context(), docker.Bridge(n, netip.MustParsePrefix("10.0.1.2/24"))); err != nil {
+			if _, err := networks.Make(t.Context(), bridges.Bridge(n, netip.MustParsePrefix("10.0.1.2/24"))); err != nil {
 				t.Fatal(err)
 			}
 		}
-		got, err := e.Networks(t.Context(), docker.LabelNetworkID, "net")
+		got, err := e.Networks(t.Context(), engineclient.LabelNetworkID, "net")
 		if err != nil || len(got) != 1 || got[0].Options[ingress.OptionGatewayMode] != tc.want {
 			t.Errorf("%+v: got %+v, %v", tc, got, err)
 		}
@@ -60,8 +61,8 @@ func TestGatewayModeAfterAnEngineUpgrade(t *testing.T) {
 func TestRootlessEngineWorksOnlyWithoutDataPlane(t *testing.T) {
 	e := fake.New()
 	e.SetInfo(func(i *system.Info) { i.SecurityOptions = []string{"name=rootless"} })
-	for gateway, want := range map[netip.Prefix]error{{}: nil, netip.MustParsePrefix("10.0.1.2/24"): docker.ErrRootless} {
-		_, err := docker.NewNetworks(e, "node").Make(t.Context(), docker.Bridge(swarm.Network{ID: "net"}, gateway))
+	for gateway, want := range map[netip.Prefix]error{{}: nil, netip.MustParsePrefix("10.0.1.2/24"): engineclient.ErrRootless} {
+		_, err := bridges.NewNetworks(e, "node").Make(t.Context(), bridges.Bridge(swarm.Network{ID: "net"}, gateway))
 		if !errors.Is(err, want) {
 			t.Errorf("gateway %v: got %v, want %v", gateway, err, want)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/template"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/image/imagename"
 )
 
@@ -50,7 +51,7 @@ type Node struct {
 // because the managers restart tasks.
 //
 // networks needs no entry for host, bridge and none, which every engine has.
-func Translate(t *cluster.Task, n Node, networks map[string]string) (*Container, error) {
+func Translate(t *cluster.Task, n Node, networks map[string]string) (*engineclient.Container, error) {
 	if err := Validate(t); err != nil {
 		return nil, err
 	}
@@ -68,10 +69,10 @@ func Translate(t *cluster.Task, n Node, networks map[string]string) (*Container,
 	}
 	useReservedGPUs(extras.GPUs, t)
 	ports, bindings := hostPorts(t)
-	c := &Container{
+	c := &engineclient.Container{
 		Name: t.FullName(),
 		Config: container.Config{
-			Image:        imagename.Short(EngineName(spec.Image)),
+			Image:        imagename.Short(engineclient.ImageName(spec.Image)),
 			Labels:       labels(t, n.ID),
 			Env:          append(x.env, resourceEnv(t.GenericResources)...),
 			Hostname:     x.hostname,
@@ -200,12 +201,12 @@ func hasValidTarget(m mount.Mount) bool {
 func labels(t *cluster.Task, nodeID string) map[string]string {
 	out := make(map[string]string, len(t.Spec.ContainerSpec.Labels)+6)
 	maps.Copy(out, t.Spec.ContainerSpec.Labels)
-	out[LabelTask] = ""
-	out[LabelTaskID] = t.ID
-	out[LabelTaskName] = t.FullName()
-	out[LabelNodeID] = nodeID
-	out[LabelServiceID] = t.Owner()
-	out[LabelServiceName] = t.ServiceAnnotations.Name
+	out[engineclient.LabelTask] = ""
+	out[engineclient.LabelTaskID] = t.ID
+	out[engineclient.LabelTaskName] = t.FullName()
+	out[engineclient.LabelNodeID] = nodeID
+	out[engineclient.LabelServiceID] = t.Owner()
+	out[engineclient.LabelServiceName] = t.ServiceAnnotations.Name
 	return out
 }
 
@@ -383,7 +384,7 @@ func containerPort(p swarm.PortConfig) nat.Port {
 }
 
 // connect sets the container's networks.
-func connect(c *Container, t *cluster.Task, n Node, networks map[string]string) error {
+func connect(c *engineclient.Container, t *cluster.Task, n Node, networks map[string]string) error {
 	for _, a := range t.NetworksAttachments {
 		if name, ok := bridges.Predefined(a.Network); ok {
 			if cluster.HasNodeNetworks(t.Spec.ContainerSpec) {
@@ -421,7 +422,7 @@ func connect(c *Container, t *cluster.Task, n Node, networks map[string]string) 
 				}
 			}
 		}
-		c.Networks = append(c.Networks, Connection{Network: name, Endpoint: e})
+		c.Networks = append(c.Networks, engineclient.Connection{Network: name, Endpoint: e})
 	}
 	attachments := slices.Concat(t.NetworksAttachments, joinNodeNetworks(c, t))
 	if len(c.Networks) > 0 {
@@ -439,7 +440,7 @@ func connect(c *Container, t *cluster.Task, n Node, networks map[string]string) 
 // gatewayPriority). If the container inherits the host's strict source check (rp_filter=1), the kernel
 // would drop such packets. Value 2 accepts a source that is reachable through any interface. The kernel uses the
 // larger of the values for "all" and for the interface.
-func relaxSourceCheck(c *Container) {
+func relaxSourceCheck(c *engineclient.Container) {
 	const key = "net.ipv4.conf.all.rp_filter"
 	if _, set := c.Host.Sysctls[key]; set {
 		return

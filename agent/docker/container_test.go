@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 var vm1 = Node{ID: "node1", FixedAddresses: true, Description: swarm.NodeDescription{
@@ -52,7 +53,7 @@ func TestACPULimitIsCappedAtTheNodesCPUs(t *testing.T) {
 
 func TestTranslateContainerSpec(t *testing.T) {
 	task := webTask(swarm.ContainerSpec{
-		Image: "web:1", Labels: map[string]string{"own": "1", LabelTaskID: "forged"},
+		Image: "web:1", Labels: map[string]string{"own": "1", engineclient.LabelTaskID: "forged"},
 		Command: []string{"/serve"}, Args: []string{"--fast"}, Hostname: "{{.Node.Hostname}}-{{.Task.Slot}}",
 		Env: []string{"ID={{.Task.ID}}", "PLAIN=a=b", "INHERITED"}, Dir: "/srv", User: "65534", Groups: []string{"7"},
 		Init: ptr(true), StopSignal: "SIGINT", StopGracePeriod: ptr(2500 * time.Millisecond),
@@ -105,19 +106,19 @@ func TestTranslateContainerSpec(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := &Container{
+	want := &engineclient.Container{
 		Name: "web.3.task1",
 		Config: container.Config{
 			Image: "web:1", Entrypoint: []string{"/serve"}, Cmd: []string{"--fast"}, Hostname: "vm1-3",
 			Env: []string{"ID=task1", "PLAIN=a=b", "INHERITED", "DOCKER_RESOURCE_SSD=3", "DOCKER_RESOURCE_GPU=u1,u2"},
 			Labels: map[string]string{
-				"own":            "1",
-				LabelTask:        "",
-				LabelTaskID:      "task1",
-				LabelTaskName:    "web.3.task1",
-				LabelNodeID:      "node1",
-				LabelServiceID:   "svc1",
-				LabelServiceName: "web",
+				"own":                         "1",
+				engineclient.LabelTask:        "",
+				engineclient.LabelTaskID:      "task1",
+				engineclient.LabelTaskName:    "web.3.task1",
+				engineclient.LabelNodeID:      "node1",
+				engineclient.LabelServiceID:   "svc1",
+				engineclient.LabelServiceName: "web",
 			},
 			WorkingDir: "/srv", User: "65534", Tty: true, OpenStdin: true, StopSignal: "SIGINT", StopTimeout: ptr(2),
 			Healthcheck:  &container.HealthConfig{Test: []string{"CMD", "/ok"}},
@@ -182,14 +183,14 @@ func TestTranslateNetworks(t *testing.T) {
 		node        Node
 		attachments []swarm.NetworkAttachment
 		mode        container.NetworkMode
-		want        []Connection
+		want        []engineclient.Connection
 		sysctls     map[string]string
 	}{
 		{name: "none: the engine's default", node: vm1},
-		{name: "ingress alone", node: vm1, attachments: both[:1], mode: "ingress", want: []Connection{
+		{name: "ingress alone", node: vm1, attachments: both[:1], mode: "ingress", want: []engineclient.Connection{
 			{Network: "ingress", Endpoint: network.EndpointSettings{GwPriority: 1,
 				IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.0.7"}}}}},
-		{name: "several", node: vm1, attachments: both, mode: "ingress", sysctls: loose, want: []Connection{
+		{name: "several", node: vm1, attachments: both, mode: "ingress", sysctls: loose, want: []engineclient.Connection{
 			{Network: "ingress", Endpoint: network.EndpointSettings{GwPriority: 1,
 				DriverOpts: map[string]string{"com.docker.network.endpoint.ifname": "eth1"},
 				IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.0.7"}}},
@@ -197,7 +198,7 @@ func TestTranslateNetworks(t *testing.T) {
 				DriverOpts: map[string]string{"com.docker.network.endpoint.ifname": "eth0"},
 				IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.1.7"}}}}},
 		{name: "without the data plane", node: noAddresses, attachments: both[1:], mode: "app_default-net2",
-			want: []Connection{
+			want: []engineclient.Connection{
 				{Network: "app_default-net2", Endpoint: network.EndpointSettings{Aliases: []string{"api"}}}}},
 		{name: "the machine's own", node: vm1, attachments: []swarm.NetworkAttachment{predefinedHost}, mode: "host"},
 	} {

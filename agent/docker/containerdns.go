@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/network/resolvconf"
 )
 
@@ -22,7 +23,7 @@ func onlyInternal(attachments []swarm.NetworkAttachment) bool {
 
 // adaptDNS makes sure that the container's queries reach the node's DNS server. Where the engine would not forward
 // them, the container gets a resolv.conf that names that server instead of the engine's resolver.
-func (c *Controller) adaptDNS(want *Container, n Node) {
+func (c *Controller) adaptDNS(want *engineclient.Container, n Node) {
 	if !n.Resolver.IsValid() || len(want.Networks) == 0 {
 		return
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/engine/healthcheck"
 )
 
@@ -42,7 +43,7 @@ type Controller struct {
 	// MayStart returns an error while the container must wait, as for another one to stop. It may be nil.
 	MayStart func(context.Context) error
 	// BeforeCreate may change the mounts of a container whose image is there. It may be nil.
-	BeforeCreate func(context.Context, *Container) error
+	BeforeCreate func(context.Context, *engineclient.Container) error
 	// BeforeStart is called with a container that is about to start, and SeenStarted once with one that has started,
 	// perhaps before the agent did. Both may be nil.
 	BeforeStart func(context.Context, container.InspectResponse) error

@@ -15,7 +15,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 const node1 = "node1"
@@ -36,7 +38,7 @@ func withBench(t *testing.T, f func(b *bench)) {
 		go func() { defer close(done); _ = w.Run(ctx) }()
 		synctest.Wait()
 		f(&bench{t, e, &docker.Runtime{
-			Engine: e, Watcher: w, Images: docker.NewImages(e), Networks: docker.NewNetworks(e, node1),
+			Engine: e, Watcher: w, Images: docker.NewImages(e), Networks: bridges.NewNetworks(e, node1),
 			Node: func() docker.Node { return docker.Node{ID: node1, FixedAddresses: true} },
 			Attachment: func(_ context.Context, id string) (netip.Prefix, error) {
 				return map[string]netip.Prefix{"net1": netip.MustParsePrefix("10.0.1.9/24")}[id], nil
@@ -167,7 +169,7 @@ func TestExitDuringAnEngineOutageFailsAServiceButNotAJob(t *testing.T) {
 				time.AfterFunc(time.Second, func() { tt.do(b.e) })
 				time.AfterFunc(5*time.Second, b.e.Return)
 				err := c.Wait(b.Context())
-				for errors.Is(err, docker.ErrUnavailable) {
+				for errors.Is(err, engineclient.ErrUnavailable) {
 					time.Sleep(time.Second)
 					err = c.Wait(b.Context())
 				}
@@ -191,7 +193,7 @@ func TestAContainerThatSurvivesTheEngineGoesOn(t *testing.T) {
 		time.AfterFunc(2*time.Minute, b.e.Return)
 		began := time.Now()
 		err := c.Wait(b.Context())
-		for errors.Is(err, docker.ErrUnavailable) {
+		for errors.Is(err, engineclient.ErrUnavailable) {
 			time.Sleep(time.Second)
 			err = c.Wait(b.Context())
 		}
@@ -370,7 +372,7 @@ func TestANetworkWaitsForItsPredecessor(t *testing.T) {
 		}
 		before, after := on("task1", "net1"), on("task2", "net2")
 		b.up(before)
-		if err := after.Prepare(b.Context()); !errors.Is(err, docker.ErrOccupied) {
+		if err := after.Prepare(b.Context()); !errors.Is(err, bridges.ErrOccupied) {
 			b.Errorf("got %v", err)
 		}
 		b.must(before.Remove(b.Context()))
@@ -381,10 +383,10 @@ func TestANetworkWaitsForItsPredecessor(t *testing.T) {
 func TestNetworkNamesAndChangedAddresses(t *testing.T) {
 	withBench(t, func(b *bench) {
 		ctx := b.Context()
-		other := docker.NewNetworks(b.e, "node2") // another agent on the same engine
+		other := bridges.NewNetworks(b.e, "node2") // another agent on the same engine
 		n := swarm.Network{ID: "abcdefghijklmnop"}
 		n.Spec.Name = "app"
-		first := docker.Bridge(n, netip.MustParsePrefix("10.0.1.2/24"))
+		first := bridges.Bridge(n, netip.MustParsePrefix("10.0.1.2/24"))
 		for i, want := range []string{"app", "app"} {
 			got, err := b.rt.Networks.Make(ctx, first)
 			b.must(err)
@@ -392,7 +394,7 @@ func TestNetworkNamesAndChangedAddresses(t *testing.T) {
 				b.Errorf("call %d: name %s, want %s", i, got, want)
 			}
 		}
-		name, err := other.Make(ctx, docker.Bridge(n, netip.Prefix{}))
+		name, err := other.Make(ctx, bridges.Bridge(n, netip.Prefix{}))
 		b.must(err)
 		if name != "app-abcdefghij" {
 			b.Errorf("name %s for a network whose name is taken", name)
@@ -402,7 +404,7 @@ func TestNetworkNamesAndChangedAddresses(t *testing.T) {
 		if len(list) != 1 || list[0] != first {
 			b.Errorf("got %+v, want the network that was made: %+v", list, first)
 		}
-		_, err = b.rt.Networks.Make(ctx, docker.Bridge(n, netip.MustParsePrefix("10.0.2.2/24")))
+		_, err = b.rt.Networks.Make(ctx, bridges.Bridge(n, netip.MustParsePrefix("10.0.2.2/24")))
 		b.must(err)
 		want := "network app 10.0.2.0/24 via 10.0.2.2\nnetwork app-abcdefghij"
 		if d := cmp.Diff(b.e.Describe(), want); d != "" {
@@ -416,23 +418,23 @@ func TestNetworkNamesAndChangedAddresses(t *testing.T) {
 func TestNetworksOfAFormerNodeGiveWay(t *testing.T) {
 	withBench(t, func(b *bench) {
 		ctx := b.Context()
-		former := docker.NewNetworks(b.e, "former")
+		former := bridges.NewNetworks(b.e, "former")
 		var lived swarm.Network
 		lived.ID, lived.Spec.Name = "net1", "app"
 		apart := swarm.Network{ID: "net2"}
 		apart.Spec.Name = "apart"
 		for n, gateway := range map[*swarm.Network]string{&lived: "10.0.1.2/24", &apart: "10.0.2.2/24"} {
-			_, err := former.Make(ctx, docker.Bridge(*n, netip.MustParsePrefix(gateway)))
+			_, err := former.Make(ctx, bridges.Bridge(*n, netip.MustParsePrefix(gateway)))
 			b.must(err)
 		}
 		b.e.SetImage("web:1", fake.Program{})
-		left := &docker.Container{Name: "left", Networks: []docker.Connection{{Network: "app"}}}
+		left := &engineclient.Container{Name: "left", Networks: []engineclient.Connection{{Network: "app"}}}
 		left.Config.Image = "web:1"
 		id, err := b.e.Create(ctx, left)
 		b.must(err)
 		b.must(b.e.Start(ctx, id))
-		now := docker.Bridge(lived, netip.MustParsePrefix("10.0.1.7/24"))
-		if _, err := b.rt.Networks.Make(ctx, now); !errors.Is(err, docker.ErrOccupied) ||
+		now := bridges.Bridge(lived, netip.MustParsePrefix("10.0.1.7/24"))
+		if _, err := b.rt.Networks.Make(ctx, now); !errors.Is(err, bridges.ErrOccupied) ||
 			!strings.Contains(err.Error(), "(as node former)") {
 			b.Errorf("with a container on the former network: %v", err)
 		}
@@ -485,10 +487,10 @@ func TestAbandonedCreationIsTakenOver(t *testing.T) {
 	// One that was cut off before its network was connected is made anew.
 	withBench(t, func(b *bench) {
 		b.e.SetImage("web:1", fake.Program{})
-		half := docker.Container{Name: "web.1.task1"}
+		half := engineclient.Container{Name: "web.1.task1"}
 		half.Config.Image, half.Config.Labels = "web:1", map[string]string{
-			docker.LabelTaskID: "task1",
-			docker.LabelNodeID: node1,
+			engineclient.LabelTaskID: "task1",
+			engineclient.LabelNodeID: node1,
 		}
 		_, err := b.e.Create(b.Context(), &half)
 		b.must(err)
@@ -505,7 +507,7 @@ func TestAbandonedCreationIsTakenOver(t *testing.T) {
 	// A container of that name that belongs to no task is not removed.
 	withBench(t, func(b *bench) {
 		b.e.SetImage("web:1", fake.Program{})
-		foreign := docker.Container{Name: "web.1.task1"}
+		foreign := engineclient.Container{Name: "web.1.task1"}
 		foreign.Config.Image = "web:1"
 		_, err := b.e.Create(b.Context(), &foreign)
 		b.must(err)
@@ -528,8 +530,8 @@ func TestATaskOfWhichNothingIsKnownEndsWhileTheEngineIsAway(t *testing.T) {
 		c := b.controller(b.task("web:1"))
 		b.e.Vanish()
 		for what, do := range map[string]func(context.Context) error{"shutdown": c.Shutdown, "removal": c.Remove} {
-			if err := do(b.Context()); !errors.Is(err, docker.ErrUnavailable) {
-				b.Errorf("%s: %v, want %v", what, err, docker.ErrUnavailable)
+			if err := do(b.Context()); !errors.Is(err, engineclient.ErrUnavailable) {
+				b.Errorf("%s: %v, want %v", what, err, engineclient.ErrUnavailable)
 			}
 		}
 		b.e.Return()

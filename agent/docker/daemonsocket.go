@@ -19,6 +19,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker/internal/namespaces"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // A container that mounts /var/run/docker.sock normally gets the miniswarm daemon's socket instead, because that serves
@@ -56,7 +57,7 @@ type DaemonSocket struct {
 }
 
 // Holders returns the containers that mount the socket, running or not, of tasks or not.
-func (s *DaemonSocket) Holders(ctx context.Context, a *Adapter) ([]container.InspectResponse, error) {
+func (s *DaemonSocket) Holders(ctx context.Context, a *engineclient.Adapter) ([]container.InspectResponse, error) {
 	list, err := a.AllContainers(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", err)

@@ -12,12 +12,12 @@
 //   - firsthealth.go and readiness.go decide when a new container counts as running.
 //   - pull.go pulls images. processes.go and sockets.go ask the kernel about a container, without the engine.
 //
-// [Engine] lists what controllers need from an engine. [Adapter] implements it for a real one, and package fake for
-// tests.
+// [engineclient.Engine] lists what controllers need from an engine. [engineclient.Adapter] implements it for a real
+// one, and package fake for tests.
 //
-// Larger parts that do not depend on a controller are other packages, and aliases.go has their public names. The client
-// of the engine's API is in internal/engine. Package bridges creates the engine's networks, and package namespaces acts
-// inside a container's namespaces.
+// Larger parts that do not depend on a controller are other packages. The client of the engine's API is in
+// internal/engine. Package bridges creates the engine's networks, and package namespaces acts inside a container's
+// namespaces.
 //
 // # Secrets and configs
 //

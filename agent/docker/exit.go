@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // This file interprets a container's exit: whether its task has completed or failed, and with which error. The hard
@@ -126,7 +127,7 @@ func (c *Controller) exitInfo(ctx context.Context, state *container.State) (end 
 	if !end.watched && c.rt.EngineStarted != nil {
 		end.engineStarted, err = c.rt.EngineStarted(ctx)
 	}
-	if errors.Is(err, ErrUnavailable) || ctx.Err() != nil {
+	if errors.Is(err, engineclient.ErrUnavailable) || ctx.Err() != nil {
 		return end, err
 	}
 	return end, nil // a refusal leaves the time unknown

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // checkExternalVolumes rejects a task whose external volume is missing, which the engine would create as an empty
@@ -33,7 +34,7 @@ func (l *launch) checkExternalVolumes(ctx context.Context) error {
 
 // withoutNewExternalVolumes returns the container to create, which fails if an external volume has been removed since
 // the check. The engine ignores driver options for a volume that exists, and creates none with an unknown option.
-func (l *launch) withoutNewExternalVolumes() *Container {
+func (l *launch) withoutNewExternalVolumes() *engineclient.Container {
 	names, want := strings.Split(l.task.Labels[cluster.LabelExternalVolumes], ","), *l.want
 	want.Host.Mounts = slices.Clone(want.Host.Mounts)
 	for i, m := range want.Host.Mounts {

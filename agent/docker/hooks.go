@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/docker/docker/api/types/container"
+
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // A hook is one part of preparing or starting a container. Hooks run in the order of their list, which protects data:
@@ -15,7 +17,7 @@ type launch struct {
 	*Controller
 	node     Node
 	networks map[string]string         // the engine's names, by network id
-	want     *Container                // the container to create
+	want     *engineclient.Container   // the container to create
 	have     container.InspectResponse // the container to start
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 var errRefused = errors.New("refused by the test")
@@ -23,7 +24,7 @@ var errRefused = errors.New("refused by the test")
 type callLog struct {
 	*fake.Engine
 	calls  []string
-	wanted *docker.Container
+	wanted *engineclient.Container
 	failAt int
 }
 
@@ -64,7 +65,7 @@ func (l *callLog) Inspect(ctx context.Context, id string) (container.InspectResp
 	return have, err
 }
 
-func (l *callLog) Create(ctx context.Context, want *docker.Container) (string, error) {
+func (l *callLog) Create(ctx context.Context, want *engineclient.Container) (string, error) {
 	l.wanted = want
 	if err := l.add("create"); err != nil {
 		return "", err
@@ -93,7 +94,7 @@ func (b *bench) controllerWithData(l *callLog) *docker.Controller {
 	}
 	c := b.controller(task)
 	c.MayPrepare = func() error { return l.add("MayPrepare") }
-	c.BeforeCreate = func(context.Context, *docker.Container) error { return l.add("BeforeCreate") }
+	c.BeforeCreate = func(context.Context, *engineclient.Container) error { return l.add("BeforeCreate") }
 	c.MayStart = func(context.Context) error { return l.add("MayStart") }
 	c.BeforeStart = func(context.Context, container.InspectResponse) error { return l.add("BeforeStart") }
 	return c

@@ -33,7 +33,7 @@ const (
 
 func isIngress(a swarm.NetworkAttachment) bool { return a.Network.Spec.Ingress }
 
-func hasMount(c *Container, target string) bool {
+func hasMount(c *engineclient.Container, target string) bool {
 	return slices.ContainsFunc(c.Host.Mounts, func(m mount.Mount) bool { return path.Clean(m.Target) == target })
 }
 
@@ -49,7 +49,7 @@ func ownAddresses(t *cluster.Task) (all []netip.Addr) {
 
 // createWithHosts creates the container, with a hosts file of the agent if it needs one. The file is empty until
 // fillHosts, because the default host name comes from the container's id.
-func (c *Controller) createWithHosts(ctx context.Context, want *Container, n Node) error {
+func (c *Controller) createWithHosts(ctx context.Context, want *engineclient.Container, n Node) error {
 	if c.rt.Hosts == nil || !c.hasIngressAndOwnAddress(want, n) || hasMount(want, hostsPath) {
 		return c.create(ctx, want)
 	}
@@ -81,7 +81,7 @@ func (c *Controller) createWithHosts(ctx context.Context, want *Container, n Nod
 
 // hasIngressAndOwnAddress reports whether the container gets fixed addresses both on the ingress network and on another
 // overlay network. Only then is there a better address for its host name than the ingress address.
-func (c *Controller) hasIngressAndOwnAddress(want *Container, n Node) bool {
+func (c *Controller) hasIngressAndOwnAddress(want *engineclient.Container, n Node) bool {
 	if !n.FixedAddresses || len(want.Networks) == 0 {
 		return false
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/system"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 func publishedTask(spec swarm.ContainerSpec) *cluster.Task {
@@ -46,13 +47,13 @@ func TestHostsText(t *testing.T) {
 
 // creatingEngine records the created container. If it is confined, it finds no source of a mount.
 type creatingEngine struct {
-	Engine
+	engineclient.Engine
 	confined bool
 	security []string
 	got      container.HostConfig
 }
 
-func (e *creatingEngine) Create(_ context.Context, c *Container) (string, error) {
+func (e *creatingEngine) Create(_ context.Context, c *engineclient.Container) (string, error) {
 	if e.confined && len(c.Host.Mounts) > 0 {
 		return "", errors.New("bind source path does not exist: " + c.Host.Mounts[0].Source)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // This file detects init services: Compose services without a restart policy that do some setup and exit with 0. Such a
@@ -27,7 +28,7 @@ type containerRun struct {
 }
 
 func (w *Watcher) recordRunLocked(m events.Message) {
-	id := m.Actor.Attributes[LabelTaskID]
+	id := m.Actor.Attributes[engineclient.LabelTaskID]
 	switch run := w.runs[id]; {
 	case m.Action == events.ActionStart && run == nil:
 		w.runs[id] = &containerRun{started: time.Now()}

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/go-connections/nat"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/engine/healthcheck"
 )
 
@@ -37,7 +38,7 @@ func (c *Controller) find(ctx context.Context) (id string, err error) {
 		return "", nil
 	case err != nil: // have is empty, and have.ID would panic
 		return "", err
-	case have.Config.Labels[LabelTaskID] != c.task.ID:
+	case have.Config.Labels[engineclient.LabelTaskID] != c.task.ID:
 		return "", nil
 	}
 	return have.ID, nil

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // interfaceNameOption names the interface of an endpoint.
@@ -18,7 +19,7 @@ const interfaceNameOption = "com.docker.network.endpoint.ifname"
 // the engine's resolver prefer a local peer's own address. c.Networks is in the order of the attachments.
 //
 // Engines before 28 ignore names and priorities. They order both by the names of the networks.
-func orderInterfaces(c *Container, attachments []swarm.NetworkAttachment) {
+func orderInterfaces(c *engineclient.Container, attachments []swarm.NetworkAttachment) {
 	ingress := slices.IndexFunc(attachments, isIngress)
 	if ingress < 0 {
 		return
@@ -30,7 +31,7 @@ func orderInterfaces(c *Container, attachments []swarm.NetworkAttachment) {
 			order = append(order, i)
 		}
 	}
-	named := func(to Connection) bool { return to.Endpoint.DriverOpts[interfaceNameOption] != "" }
+	named := func(to engineclient.Connection) bool { return to.Endpoint.DriverOpts[interfaceNameOption] != "" }
 	if len(order) == 0 || slices.ContainsFunc(c.Networks, named) {
 		return
 	}
@@ -65,7 +66,7 @@ func gatewayPriority(a, ingress swarm.NetworkAttachment) int {
 		return priorityIngress
 	case bridges.IsLocal(a.Network):
 		return priorityNoReplies
-	case NetworkMTU(a.Network) > NetworkMTU(ingress.Network):
+	case bridges.NetworkMTU(a.Network) > bridges.NetworkMTU(ingress.Network):
 		return priorityNoReplies // the container would ask its clients for segments that do not fit through ingress
 	case a.Network.Spec.Internal:
 		return priorityInternal

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 func TestOrderOfInterfaces(t *testing.T) {
@@ -25,11 +27,11 @@ func TestOrderOfInterfaces(t *testing.T) {
 		"ingress jumbo":          "eth1/1 eth0/0",
 		"ingress front named":    "/1 /3 eth2/3",
 	} {
-		var c Container
+		var c engineclient.Container
 		var attachments []swarm.NetworkAttachment
 		for name := range strings.FieldsSeq(networks) {
 			attachments = append(attachments, swarm.NetworkAttachment{Network: swarm.Network{Spec: specs[name]}})
-			to := Connection{Network: name}
+			to := engineclient.Connection{Network: name}
 			if name == "named" {
 				to.Endpoint.DriverOpts = map[string]string{interfaceNameOption: "eth2"}
 			}

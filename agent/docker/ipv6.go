@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
@@ -29,7 +30,7 @@ const (
 )
 
 // askForIPv6 adds the task's IPv6 addresses to a container. names has the engine's networks by id.
-func (c *Controller) askForIPv6(want *Container, names map[string]string) {
+func (c *Controller) askForIPv6(want *engineclient.Container, names map[string]string) {
 	for _, a := range c.task.NetworksAttachments {
 		for _, n := range want.Networks {
 			addr := c.rt.Networks.Address6(a)

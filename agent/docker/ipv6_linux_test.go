@@ -11,6 +11,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress/plan"
@@ -41,7 +42,7 @@ func TestCheckIPv6(t *testing.T) {
 		Spec:        swarm.NetworkSpec{Ingress: true},
 		IPAMOptions: &swarm.IPAMOptions{Configs: []swarm.IPAMConfig{{Subnet: "10.0.0.0/24"}}},
 	}}}
-	networks := NewNetworks(nil, "")
+	networks := bridges.NewNetworks(nil, "")
 	networks.IPv6 = plane
 	c := &Controller{rt: &Runtime{Networks: networks}, task: task, log: slog.New(slog.DiscardHandler)}
 	c.status.PID = os.Getpid()

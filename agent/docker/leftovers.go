@@ -9,6 +9,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // ErrVolumeInUse matches errors that mean that a container from [Leftovers] has a volume of the task. Repeat the step.
@@ -16,8 +18,8 @@ var ErrVolumeInUse = errors.New("old container has its volume")
 
 // Leftovers returns the running containers of tasks that this machine had as another node than nodeID, which may be
 // empty. They remain when a node loses its state directory, and no agent stops them.
-func Leftovers(ctx context.Context, e Engine, nodeID string) ([]container.Summary, error) {
-	list, err := e.List(ctx, LabelTask, "")
+func Leftovers(ctx context.Context, e engineclient.Engine, nodeID string) ([]container.Summary, error) {
+	list, err := e.List(ctx, engineclient.LabelTask, "")
 	if err != nil {
 		return nil, fmt.Errorf("list the containers of tasks: %w", err)
 	}
@@ -34,7 +36,7 @@ func Leftovers(ctx context.Context, e Engine, nodeID string) ([]container.Summar
 
 // ofOtherNode reports whether a container runs a task of another node.
 func ofOtherNode(c container.Summary, nodeID string) bool {
-	owner := c.Labels[LabelNodeID]
+	owner := c.Labels[engineclient.LabelNodeID]
 	return owner != "" && owner != nodeID && runsTask(c)
 }
 
@@ -47,14 +49,14 @@ func runsTask(c container.Summary) bool {
 // HasTaskName reports whether a container has the name of the task in its labels. The labels alone prove nothing,
 // because 'docker commit' passes them on to an image and its containers.
 func HasTaskName(c container.Summary) bool {
-	return slices.Contains(c.Names, "/"+c.Labels[LabelTaskName])
+	return slices.Contains(c.Names, "/"+c.Labels[engineclient.LabelTaskName])
 }
 
 // ofDockerSwarm reports whether a task's container may belong to the engine's own swarm, whose labels are the same. An
 // engine that is locked or still starting does not tell its node id.
 func ofDockerSwarm(c container.Summary, engine swarm.Info) bool {
 	if engine.NodeID != "" {
-		return c.Labels[LabelNodeID] == engine.NodeID
+		return c.Labels[engineclient.LabelNodeID] == engine.NodeID
 	}
 	return engine.LocalNodeState != "" && engine.LocalNodeState != swarm.LocalNodeStateInactive
 }
@@ -75,7 +77,7 @@ func (l *launch) checkVolumesAreFree(ctx context.Context) error {
 				return fmt.Errorf("%w %s (see 'miniswarm doctor'): %s is left from this machine's earlier membership "+
 					"in a cluster, and still runs; the task starts after "+
 					"'docker stop %.12[4]s && docker rm %.12[4]s' on %[5]s",
-					ErrVolumeInUse, has.Name, old.Labels[LabelTaskName], old.ID, l.node.Description.Hostname)
+					ErrVolumeInUse, has.Name, old.Labels[engineclient.LabelTaskName], old.ID, l.node.Description.Hostname)
 			}
 		}
 	}

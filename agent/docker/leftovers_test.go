@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 func TestWhichContainersKeepATaskFromItsVolume(t *testing.T) {
@@ -38,9 +39,9 @@ func TestWhichContainersKeepATaskFromItsVolume(t *testing.T) {
 			withBench(t, func(b *bench) {
 				b.e.SetImage("web:1", fake.Program{})
 				b.e.SetInfo(func(info *system.Info) { info.Swarm = c.engine })
-				old := &docker.Container{Name: c.name}
+				old := &engineclient.Container{Name: c.name}
 				old.Config.Image = "web:1"
-				old.Config.Labels = map[string]string{docker.LabelNodeID: c.node, docker.LabelTaskName: "db.1.x"}
+				old.Config.Labels = map[string]string{engineclient.LabelNodeID: c.node, engineclient.LabelTaskName: "db.1.x"}
 				old.Host.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: c.volume, Target: "/d"}}
 				id, err := b.e.Create(b.Context(), old)
 				b.must(errors.Join(err, b.e.Start(b.Context(), id)))

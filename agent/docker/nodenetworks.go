@@ -13,6 +13,7 @@ import (
 	"github.com/docker/go-connections/nat"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 )
@@ -24,14 +25,14 @@ import (
 var ErrNoBridge = errors.New("no bridge network")
 
 // NodeNetworks returns, by name, the drivers of the networks that users have created in the engine.
-func NodeNetworks(ctx context.Context, e Engine) (map[string]string, error) {
+func NodeNetworks(ctx context.Context, e engineclient.Engine) (map[string]string, error) {
 	list, err := e.Networks(ctx, "", "")
 	if err != nil {
 		return nil, fmt.Errorf("list Docker Engine's networks: %w", err)
 	}
 	drivers := make(map[string]string)
 	for _, n := range list {
-		if n.Labels[LabelNetworkID] == "" && n.Name != network.NetworkBridge {
+		if n.Labels[engineclient.LabelNetworkID] == "" && n.Name != network.NetworkBridge {
 			drivers[n.Name] = n.Driver
 		}
 	}
@@ -59,7 +60,7 @@ func (l *launch) checkNodeNetworks(ctx context.Context) error {
 }
 
 // joinNodeNetworks appends the connections to node networks. For each, it returns an attachment to a local network.
-func joinNodeNetworks(c *Container, t *cluster.Task) (attachments []swarm.NetworkAttachment) {
+func joinNodeNetworks(c *engineclient.Container, t *cluster.Task) (attachments []swarm.NetworkAttachment) {
 	m := nodenetwork.Of(&t.Spec)
 	if len(m.Networks) == 0 {
 		return nil
@@ -72,7 +73,7 @@ func joinNodeNetworks(c *Container, t *cluster.Task) (attachments []swarm.Networ
 			endpoint.Aliases = append(n.Aliases, containerName, t.ServiceAnnotations.Name)
 			endpoint.IPAMConfig = m.Addresses[n.Target]
 		}
-		c.Networks = append(c.Networks, Connection{Network: n.Target, Endpoint: endpoint})
+		c.Networks = append(c.Networks, engineclient.Connection{Network: n.Target, Endpoint: endpoint})
 		attachments = append(attachments, swarm.NetworkAttachment{Network: swarm.Network{Spec: local}})
 	}
 	labelForProxies(c.Config.Labels, t, m)
@@ -99,7 +100,7 @@ func labelForProxies(labels map[string]string, t *cluster.Task, m nodenetwork.Me
 }
 
 // exposeForProxies exposes the ports that Compose would, because proxies choose among them.
-func exposeForProxies(c *Container, t *cluster.Task, m nodenetwork.Membership) {
+func exposeForProxies(c *engineclient.Container, t *cluster.Task, m nodenetwork.Membership) {
 	needsOnlyPort := func(d cluster.Domain) bool { return d.Port == 0 }
 	if slices.ContainsFunc(domain.InLabels(t.ServiceAnnotations.Labels), needsOnlyPort) {
 		return

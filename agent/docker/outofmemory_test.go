@@ -12,10 +12,11 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // killsForMemory is an engine in whose containers the kernel has killed a process.
-type killsForMemory struct{ docker.Engine }
+type killsForMemory struct{ engineclient.Engine }
 
 func (e killsForMemory) Inspect(ctx context.Context, id string) (container.InspectResponse, error) {
 	have, err := e.Engine.Inspect(ctx, id)

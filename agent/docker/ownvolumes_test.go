@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 type volumesByName map[string]volume.Volume
@@ -33,7 +34,7 @@ func TestAKeysVolumeMustBePlain(t *testing.T) {
 	for name, refused := range map[string]bool{
 		"new": false, "plain": false, "unrecorded": false, "other": true, "bind": true, "plugin": true,
 	} {
-		l := &launch{Controller: c, want: &Container{}}
+		l := &launch{Controller: c, want: &engineclient.Container{}}
 		l.want.Host.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: name}}
 		err := l.checkOwnVolumes(t.Context())
 		if (err != nil) != refused {

@@ -50,7 +50,7 @@ func (l *launch) makeNetworks(ctx context.Context) (err error) {
 				return err
 			}
 		}
-		if l.networks[n.ID], err = l.rt.Networks.Make(ctx, Bridge(n, gateway)); err != nil {
+		if l.networks[n.ID], err = l.rt.Networks.Make(ctx, bridges.Bridge(n, gateway)); err != nil {
 			return err
 		}
 		gateways[n.ID] = gateway.Addr()
@@ -110,7 +110,7 @@ func networksOf(attachments []swarm.NetworkAttachment) []swarm.Network {
 	return out
 }
 
-func (c *Controller) create(ctx context.Context, want *Container) error {
+func (c *Controller) create(ctx context.Context, want *engineclient.Container) error {
 	done, err := c.rt.slot(ctx)
 	if err != nil {
 		return err
@@ -129,7 +129,7 @@ func (c *Controller) create(ctx context.Context, want *Container) error {
 	if c.createTimedOut && cerrdefs.IsNotFound(inspectErr) { // the engine reserves the name first
 		return engineclient.WithText("the Docker Engine is still creating the container", context.DeadlineExceeded)
 	}
-	if inspectErr != nil || have.Config.Labels[LabelTaskID] != c.task.ID {
+	if inspectErr != nil || have.Config.Labels[engineclient.LabelTaskID] != c.task.ID {
 		return errors.Join(err, inspectErr)
 	}
 	if have.State.Status == container.StateCreated && !connected(have, want) {
@@ -145,7 +145,7 @@ func (c *Controller) create(ctx context.Context, want *Container) error {
 	return nil
 }
 
-func connected(have container.InspectResponse, want *Container) bool {
+func connected(have container.InspectResponse, want *engineclient.Container) bool {
 	for _, n := range want.Networks {
 		if have.NetworkSettings == nil || have.NetworkSettings.Networks[n.Network] == nil {
 			return false

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 const (
@@ -24,7 +25,7 @@ const (
 // Presence tracks whether Docker Engine is available. The engine is "gone" while it is stopping, stopped, starting or
 // hung. A nil Presence always reports the engine as available.
 type Presence struct {
-	engine  Engine
+	engine  engineclient.Engine
 	ping    func(context.Context) error
 	changed func(gone bool)
 	lost    chan struct{} // capacity 1; wakes Run
@@ -39,7 +40,7 @@ type Presence struct {
 
 // NewPresence returns the presence of an engine, which is up to date while Run runs. ping asks the engine for a
 // response; if it is nil, an engine that hangs is not noticed. changed is called after each change.
-func NewPresence(e Engine, ping func(context.Context) error, changed func(gone bool)) *Presence {
+func NewPresence(e engineclient.Engine, ping func(context.Context) error, changed func(gone bool)) *Presence {
 	p := &Presence{engine: e, ping: ping, changed: changed, lost: make(chan struct{}, 1)}
 	p.present, p.end = context.WithCancelCause(context.Background())
 	return p
@@ -74,7 +75,7 @@ func (p *Presence) set(gone bool) (changed bool) {
 	p.mu.Lock()
 	changed = gone != (p.present.Err() != nil)
 	if gone {
-		p.end(ErrUnavailable)
+		p.end(engineclient.ErrUnavailable)
 	} else if changed {
 		p.present, p.end = context.WithCancelCause(context.Background())
 	}
@@ -133,7 +134,7 @@ func (p *Presence) during(ctx context.Context, step func(context.Context) error)
 	}
 	present := p.current()
 	if present.Err() != nil {
-		return ErrUnavailable
+		return engineclient.ErrUnavailable
 	}
 	stepCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -142,8 +143,8 @@ func (p *Presence) during(ctx context.Context, step func(context.Context) error)
 	switch {
 	case ctx.Err() != nil:
 	case errors.Is(err, context.Canceled) && present.Err() != nil:
-		return ErrUnavailable
-	case errors.Is(err, ErrUnavailable) && !p.engine.Alive(ctx) && ctx.Err() == nil:
+		return engineclient.ErrUnavailable
+	case errors.Is(err, engineclient.ErrUnavailable) && !p.engine.Alive(ctx) && ctx.Err() == nil:
 		p.Lose()
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 	"github.com/distribution/reference"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // These limits say how long a task whose image is on the node waits for the registry's first response. The engine
@@ -41,14 +42,14 @@ func pinned(ref string) bool {
 // Images pulls images. Tasks that need the same image at the same time share one pull. It is safe for concurrent
 // use.
 type Images struct {
-	engine Engine
+	engine engineclient.Engine
 
 	mu    sync.Mutex
 	pulls map[pullKey]*pull // guarded by mu
 }
 
 // NewImages returns the images of an engine.
-func NewImages(e Engine) *Images {
+func NewImages(e engineclient.Engine) *Images {
 	return &Images{engine: e, pulls: map[pullKey]*pull{}}
 }
 
@@ -153,7 +154,7 @@ func (im *Images) Prefetch(ctx context.Context, ref, auth string, offline bool) 
 
 func (im *Images) get(ctx context.Context, ref, auth string, offline, isRestart bool) (warning, err error) {
 	_, missing := im.engine.Image(ctx, ref)
-	if errors.Is(missing, ErrUnavailable) || ctx.Err() != nil {
+	if errors.Is(missing, engineclient.ErrUnavailable) || ctx.Err() != nil {
 		return nil, missing
 	}
 	if missing == nil && prefersLocalImage(ref, offline) {
@@ -171,7 +172,7 @@ func (im *Images) get(ctx context.Context, ref, auth string, offline, isRestart 
 	switch {
 	case pullErr == nil:
 		return nil, nil
-	case errors.Is(pullErr, ErrUnavailable) || ctx.Err() != nil:
+	case errors.Is(pullErr, engineclient.ErrUnavailable) || ctx.Err() != nil:
 		return nil, pullErr
 	case missing == nil:
 		return pullErr, nil

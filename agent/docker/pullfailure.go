@@ -9,6 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	"github.com/miniswarm/miniswarm/internal/image/registryerror"
 )
@@ -36,7 +37,7 @@ func (im *Images) fetchWithRetries(ctx context.Context, key pullKey) error {
 }
 
 func isTransientPullError(err error) bool {
-	return registryerror.IsTransient(err) && !errors.Is(err, ErrUnavailable)
+	return registryerror.IsTransient(err) && !errors.Is(err, engineclient.ErrUnavailable)
 }
 
 // failsEverywhere reports whether the error is about the image, its credentials or the image store.

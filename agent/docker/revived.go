@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/container"
+
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // The container of an ended task stays for its log and files, so 'docker start' or the second half of 'docker restart'
@@ -33,7 +35,7 @@ func (c *Controller) findRunning(ctx context.Context) (id string, err error) {
 		case isMissingObject(err):
 		case err != nil:
 			return "", err
-		case have.State.Running && have.Config.Labels[LabelTaskID] == c.task.ID:
+		case have.State.Running && have.Config.Labels[engineclient.LabelTaskID] == c.task.ID:
 			return have.ID, nil
 		case have.ID == st.ContainerID:
 			return "", nil
@@ -76,8 +78,8 @@ func (c *Controller) killIfRunning(ctx context.Context) error {
 }
 
 // RunningContainers returns the running containers of a node's tasks, whatever the state of those tasks.
-func RunningContainers(ctx context.Context, e Engine, nodeID string) ([]container.Summary, error) {
-	list, err := e.List(ctx, LabelNodeID, nodeID)
+func RunningContainers(ctx context.Context, e engineclient.Engine, nodeID string) ([]container.Summary, error) {
+	list, err := e.List(ctx, engineclient.LabelNodeID, nodeID)
 	if err != nil {
 		return nil, fmt.Errorf("list containers of this node: %w", err)
 	}

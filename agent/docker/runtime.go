@@ -10,16 +10,18 @@ import (
 
 	"github.com/docker/docker/api/types/system"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress/nft"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // Runtime has what the controllers of one node share.
 type Runtime struct {
-	Engine   Engine
+	Engine   engineclient.Engine
 	Watcher  *Watcher
 	Images   *Images
-	Networks *Networks
+	Networks *bridges.Networks
 	// Presence and Processes let tasks end while the engine is gone. If one is nil, tasks wait for the engine.
 	Presence  *Presence
 	Processes Processes
@@ -100,7 +102,7 @@ type cachedInfo struct {
 	info  system.Info
 }
 
-func (r *cachedInfo) get(ctx context.Context, e Engine, epoch uint64) (system.Info, error) {
+func (r *cachedInfo) get(ctx context.Context, e engineclient.Engine, epoch uint64) (system.Info, error) {
 	r.mu.Lock()
 	info := r.info
 	known := r.known && r.epoch == epoch

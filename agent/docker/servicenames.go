@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 )
 
@@ -34,7 +35,7 @@ func (l *launch) forwardServiceNames(context.Context) error {
 	slices.Sort(names)
 	names = slices.Compact(names)
 	forwardOn := func(network string, isIngress bool) {
-		i := slices.IndexFunc(l.want.Networks, func(to Connection) bool { return to.Network == network })
+		i := slices.IndexFunc(l.want.Networks, func(to engineclient.Connection) bool { return to.Network == network })
 		if i < 0 {
 			return
 		}

@@ -11,8 +11,9 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // slowEngine takes a while for the first object that it creates, and finishes it even if the client has given up.
@@ -55,7 +56,7 @@ func (e *slowEngine) CreateNetwork(ctx context.Context, name string, o network.C
 	return e.slowly(ctx, func(ctx context.Context) (string, error) { return e.Engine.CreateNetwork(ctx, name, o) })
 }
 
-func (e *slowEngine) Create(ctx context.Context, c *docker.Container) (string, error) {
+func (e *slowEngine) Create(ctx context.Context, c *engineclient.Container) (string, error) {
 	return e.slowly(ctx, func(ctx context.Context) (string, error) { return e.Engine.Create(ctx, c) })
 }
 
@@ -67,8 +68,8 @@ func TestSlowNetworkIsCreatedOnce(t *testing.T) {
 	} {
 		withBench(t, func(b *bench) {
 			e.Engine = b.e
-			networks := docker.NewNetworks(&e, node1)
-			want := docker.Bridge(swarm.Network{ID: "net"}, netip.MustParsePrefix("10.0.1.2/24"))
+			networks := bridges.NewNetworks(&e, node1)
+			want := bridges.Bridge(swarm.Network{ID: "net"}, netip.MustParsePrefix("10.0.1.2/24"))
 			want.Name = "app"
 			if err := networks.Ensure(b.Context(), want); !errors.Is(err, context.DeadlineExceeded) {
 				b.Errorf("the data plane must not wait for the engine, but got %v", err)

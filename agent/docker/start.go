@@ -22,7 +22,7 @@ import (
 func (c *Controller) Start(ctx context.Context) error {
 	defer c.watchForServer(ctx)()
 	err := c.rt.Presence.during(ctx, c.startAndAwaitHealth)
-	if errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() && c.exitedUnseen() {
+	if errors.Is(err, engineclient.ErrUnavailable) && c.rt.Presence.Gone() && c.exitedUnseen() {
 		return c.rt.Presence.unseenExit()
 	}
 	return err
@@ -185,7 +185,7 @@ func (c *Controller) start(ctx context.Context, id string) error {
 	defer cancel()
 	err = c.rt.Engine.Start(ctx, id)
 	c.process.mayRun, c.process.startFailed = !cerrdefs.IsNotFound(err), err != nil
-	if err != nil && !errors.Is(err, ErrUnavailable) {
+	if err != nil && !errors.Is(err, engineclient.ErrUnavailable) {
 		err = fmt.Errorf("starting container failed: %w", err)
 	}
 	return err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
@@ -22,7 +23,7 @@ func (c *Controller) Shutdown(ctx context.Context) error {
 	c.waitForAccepts(ctx)
 	c.forgetClosed(ctx)
 	err := c.rt.Presence.during(ctx, c.stopGracefully)
-	if errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() {
+	if errors.Is(err, engineclient.ErrUnavailable) && c.rt.Presence.Gone() {
 		return c.stopWithoutEngine(ctx)
 	}
 	return err

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/engine/healthcheck"
 )
 
@@ -39,7 +40,7 @@ func (c *Controller) waitForProcess(ctx context.Context) error {
 	defer c.watchPorts(ctx)()
 	defer c.watchForServer(ctx)()
 	err := c.rt.Presence.during(ctx, c.waitForExit)
-	for errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() {
+	for errors.Is(err, engineclient.ErrUnavailable) && c.rt.Presence.Gone() {
 		if c.exitedUnseen() {
 			return c.rt.Presence.unseenExit()
 		}

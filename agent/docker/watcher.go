@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 const (
@@ -33,7 +34,7 @@ type Watcher struct {
 	// It must not block.
 	UnwatchedStart func()
 
-	engine Engine
+	engine engineclient.Engine
 	nodeID string
 	log    *slog.Logger
 
@@ -45,7 +46,7 @@ type Watcher struct {
 }
 
 // NewWatcher returns a watcher. It works while Run runs.
-func NewWatcher(e Engine, nodeID string, log *slog.Logger) *Watcher {
+func NewWatcher(e engineclient.Engine, nodeID string, log *slog.Logger) *Watcher {
 	return &Watcher{
 		engine: e, nodeID: nodeID, log: log,
 		subs: map[string]map[*Subscription]struct{}{}, runs: map[string]*containerRun{},
@@ -103,7 +104,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 	defer func() { <-recheck }()
 	pauses := retry.Pauses{Min: minReopen, Max: maxReopen}
 	for {
-		err := w.engine.Events(ctx, LabelNodeID, w.nodeID, func() { pauses.Reset(); w.opened() }, w.event)
+		err := w.engine.Events(ctx, engineclient.LabelNodeID, w.nodeID, func() { pauses.Reset(); w.opened() }, w.event)
 		wasOpen := w.Epoch() != 0
 		w.closed()
 		if ctx.Err() != nil {
@@ -167,7 +168,7 @@ func (w *Watcher) event(m events.Message) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.recordRunLocked(m)
-	subs := w.subs[m.Actor.Attributes[LabelTaskID]]
+	subs := w.subs[m.Actor.Attributes[engineclient.LabelTaskID]]
 	if m.Action == events.ActionStart && len(subs) == 0 && w.UnwatchedStart != nil {
 		w.UnwatchedStart()
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // Containers can outlive Docker Engine, for example with live-restore. While the engine is unavailable ("gone"), this
@@ -116,16 +117,16 @@ func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 			c.recordUnconfirmedExit()
 			return nil
 		case !known, c.process.pid == 0:
-			return ErrUnavailable
+			return engineclient.ErrUnavailable
 		case !signaled && !c.rt.Presence.Gone(): // the engine is back, and can stop the container itself
-			return ErrUnavailable
+			return engineclient.ErrUnavailable
 		case time.Now().Before(next):
 		case len(signals) == 0:
-			return ErrUnavailable
+			return engineclient.ErrUnavailable
 		default:
 			st, _ := c.Status()
 			if err := c.rt.Processes.Signal(st.ContainerID, c.process.pid, signals[0]); err != nil {
-				return fmt.Errorf("%w, and the container's process cannot be stopped: %w", ErrUnavailable, err)
+				return fmt.Errorf("%w, and the container's process cannot be stopped: %w", engineclient.ErrUnavailable, err)
 			}
 			signals, next, signaled, grace = signals[1:], time.Now().Add(grace), true, engineStopWait
 		}

@@ -17,7 +17,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // processes shows the containers of a fake engine. Only SIGKILL ends them.
@@ -63,7 +65,7 @@ func (b *bench) waitAfter(c *docker.Controller, limit time.Duration, event func(
 	result := make(chan error)
 	go func() {
 		err := c.Wait(ctx)
-		for ; errors.Is(err, docker.ErrUnavailable) && ctx.Err() == nil; err = c.Wait(ctx) {
+		for ; errors.Is(err, engineclient.ErrUnavailable) && ctx.Err() == nil; err = c.Wait(ctx) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		result <- err
@@ -165,7 +167,7 @@ func TestShutdownWithoutTheEngine(t *testing.T) {
 		if !slices.Equal(p.signals, []syscall.Signal{syscall.SIGQUIT, syscall.SIGKILL}) || took != 9*time.Second {
 			b.Errorf("stopped by %v in %s", p.signals, took)
 		}
-		if err := running.ConfirmStop(b.Context()); !errors.Is(err, docker.ErrUnavailable) {
+		if err := running.ConfirmStop(b.Context()); !errors.Is(err, engineclient.ErrUnavailable) {
 			b.Errorf("confirmed without the engine: %v", err)
 		}
 		b.e.Return()
@@ -200,10 +202,10 @@ func TestNetworkWithoutItsBridgeIsMadeAgain(t *testing.T) {
 		ns.HasDevice = func(string) bool { return exists }
 		n := swarm.Network{ID: "net1"}
 		n.Spec.Name = "front"
-		want := docker.Bridge(n, netip.MustParsePrefix("10.0.1.9/24"))
+		want := bridges.Bridge(n, netip.MustParsePrefix("10.0.1.9/24"))
 		ensure := func() (id string) {
 			b.must(ns.Ensure(b.Context(), want))
-			list, err := b.e.Networks(b.Context(), docker.LabelNetworkID, "net1")
+			list, err := b.e.Networks(b.Context(), engineclient.LabelNetworkID, "net1")
 			if b.must(err); len(list) != 1 {
 				b.Fatalf("networks: %v", list)
 			}
@@ -217,7 +219,7 @@ func TestNetworkWithoutItsBridgeIsMadeAgain(t *testing.T) {
 			}
 		}
 	})
-	if !docker.HasDevice("lo") || docker.HasDevice("no-such-device") {
+	if !bridges.HasDevice("lo") || bridges.HasDevice("no-such-device") {
 		t.Error("HasDevice is wrong about this machine")
 	}
 }

@@ -13,11 +13,11 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/labcmd"
-	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 // serveDoctor serves the reports of a daemon: its own, and the cluster's unless that is nil.
-func serveDoctor(t *testing.T, own doctor.Report, all *doctor.Cluster) (host string) {
+func serveDoctor(t *testing.T, own problems.Report, all *problems.Cluster) (host string) {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "d.sock")
 	ln, err := net.Listen("unix", socket)
@@ -43,18 +43,18 @@ func serveDoctor(t *testing.T, own doctor.Report, all *doctor.Cluster) (host str
 }
 
 func TestDoctorListsProblemsAndSteps(t *testing.T) {
-	good, bad := doctor.Good("disk", "10 GiB free"), doctor.Bad("clock", "1. Stop it. 2. Set it.", "3 s ahead")
-	manager := doctor.Report{NodeID: "n1", Role: "manager", Hostname: "vm1", Findings: []doctor.Finding{good}}
-	worker := doctor.Report{NodeID: "n2", Role: "worker", Hostname: "vm2", Findings: []doctor.Finding{bad, good}}
-	broken := doctor.Broken("engine", "start it", "the engine\ndoes not answer")
-	healthy := &doctor.Cluster{Nodes: []doctor.Report{manager}, Findings: []doctor.Finding{good}}
-	locked := doctor.Report{NodeID: "n1", Role: "manager", Hostname: "vm1", Findings: []doctor.Finding{
-		doctor.Broken("swarm", "unlock it", "it is locked"),
+	good, bad := problems.Good("disk", "10 GiB free"), problems.Bad("clock", "1. Stop it. 2. Set it.", "3 s ahead")
+	manager := problems.Report{NodeID: "n1", Role: "manager", Hostname: "vm1", Findings: []problems.Finding{good}}
+	worker := problems.Report{NodeID: "n2", Role: "worker", Hostname: "vm2", Findings: []problems.Finding{bad, good}}
+	broken := problems.Broken("engine", "start it", "the engine\ndoes not answer")
+	healthy := &problems.Cluster{Nodes: []problems.Report{manager}, Findings: []problems.Finding{good}}
+	locked := problems.Report{NodeID: "n1", Role: "manager", Hostname: "vm1", Findings: []problems.Finding{
+		problems.Broken("swarm", "unlock it", "it is locked"),
 	}}
 	for _, c := range []struct {
 		name  string
-		own   doctor.Report
-		all   *doctor.Cluster
+		own   problems.Report
+		all   *problems.Cluster
 		args  []string
 		code  int
 		shows []string
@@ -67,17 +67,17 @@ func TestDoctorListsProblemsAndSteps(t *testing.T) {
 		},
 		{
 			name: "a note is shown and is no warning", own: manager,
-			all:   &doctor.Cluster{Findings: []doctor.Finding{doctor.Note("spare capacity", "db is pinned")}},
+			all:   &problems.Cluster{Findings: []problems.Finding{problems.Note("spare capacity", "db is pinned")}},
 			shows: []string{"note      cluster   spare capacity   db is pinned", "0 warnings"},
 			hides: []string{"disk"},
 		},
 		{
-			name: "with --all also what is well", own: manager, all: &doctor.Cluster{}, args: []string{"--all"},
+			name: "with --all also what is well", own: manager, all: &problems.Cluster{}, args: []string{"--all"},
 			shows: []string{"ok        vm1   disk   10 GiB free"},
 		},
 		{
 			name: "a warning on another node", own: manager,
-			all: &doctor.Cluster{Nodes: []doctor.Report{manager, worker}}, code: 1,
+			all: &problems.Cluster{Nodes: []problems.Report{manager, worker}}, code: 1,
 			shows: []string{
 				"warning   vm2   clock   3 s ahead\n",
 				"\nWhat to do:\n  vm2, clock:\n    1. Stop it.\n    2. Set it.\n",
@@ -86,11 +86,11 @@ func TestDoctorListsProblemsAndSteps(t *testing.T) {
 			hides: []string{"\x1b"},
 		},
 		{
-			name: "with --local only this machine", own: manager, all: &doctor.Cluster{Nodes: []doctor.Report{worker}},
+			name: "with --local only this machine", own: manager, all: &problems.Cluster{Nodes: []problems.Report{worker}},
 			args: []string{"--local"}, hides: []string{"vm2"},
 		},
 		{
-			name: "a failure", own: doctor.Report{Hostname: "vm1", Findings: []doctor.Finding{broken}}, code: 2,
+			name: "a failure", own: problems.Report{Hostname: "vm1", Findings: []problems.Finding{broken}}, code: 2,
 			shows: []string{"failure   vm1   engine   the engine does not answer\n"},
 			hides: []string{"cluster"},
 		},
@@ -108,7 +108,7 @@ func TestDoctorListsProblemsAndSteps(t *testing.T) {
 			name: "a worker", own: worker, args: []string{"-a"}, code: 1, shows: []string{"this is a worker"},
 		},
 		{
-			name: "a worker says what it left out", own: doctor.Report{Role: "worker", Hostname: "vm2"},
+			name: "a worker says what it left out", own: problems.Report{Role: "worker", Hostname: "vm2"},
 			shows: []string{"the cluster was not checked"},
 		},
 	} {
@@ -134,12 +134,12 @@ func TestDoctorListsProblemsAndSteps(t *testing.T) {
 }
 
 func TestDoctorPrintsJSON(t *testing.T) {
-	own := doctor.Report{
+	own := problems.Report{
 		NodeID:   "n1",
 		Role:     "manager",
-		Findings: []doctor.Finding{doctor.Bad("clock", "set it", "late")},
+		Findings: []problems.Finding{problems.Bad("clock", "set it", "late")},
 	}
-	code, out, _ := call(t.Context(), "--host", serveDoctor(t, own, &doctor.Cluster{}), "doctor", "--format", "json")
+	code, out, _ := call(t.Context(), "--host", serveDoctor(t, own, &problems.Cluster{}), "doctor", "--format", "json")
 	var up diagnosis
 	if err := json.Unmarshal([]byte(out), &up); err != nil || code != 1 || up.Cluster == nil ||
 		up.Node.Findings[0].Cure != "set it" {

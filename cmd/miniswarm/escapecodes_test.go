@@ -16,7 +16,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 // escapeCodes clears the screen in two ways, sets the title, overwrites the line and turns the text around.
@@ -54,8 +54,8 @@ func serveEscapeCodes(t *testing.T) (host string) {
 		case strings.HasSuffix(path, "/events"):
 			_ = response(events.Message{Actor: events.Actor{Attributes: labels}})
 		case strings.HasSuffix(path, "/doctor"):
-			_ = response(doctor.Report{Hostname: escapeCodes, Findings: []doctor.Finding{
-				doctor.Bad("tasks", escapeCodes, "%s", escapeCodes),
+			_ = response(problems.Report{Hostname: escapeCodes, Findings: []problems.Finding{
+				problems.Bad("tasks", escapeCodes, "%s", escapeCodes),
 			}})
 		case strings.HasSuffix(path, "/explain"), strings.HasSuffix(path, "/plan"):
 			_ = response(map[string]string{"Text": escapeCodes})

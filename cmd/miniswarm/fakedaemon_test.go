@@ -21,10 +21,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
@@ -107,7 +107,7 @@ func startFake(t testing.TB, dir string) *fakeDaemon {
 	f.root = swarm.TLSInfo{TrustRoot: "root 0", CertIssuerPublicKey: []byte("root 0")}
 	f.engine = fake.New()
 	f.engine.SetImage("any", fake.Program{})
-	id, err := f.engine.Create(t.Context(), &docker.Container{Name: "c", Config: container.Config{Image: "any"}})
+	id, err := f.engine.Create(t.Context(), &engineclient.Container{Name: "c", Config: container.Config{Image: "any"}})
 	if err != nil {
 		t.Fatal(err)
 	}

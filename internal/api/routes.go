@@ -40,7 +40,7 @@ const (
 	RecoverTrial    Route = "POST /miniswarm/recover/trial"           // the same
 	Rejoin          Route = "POST /miniswarm/rejoin"                  // backup.RejoinRequest
 	Doctor          Route = "GET /miniswarm/doctor"                   // doctor.Report
-	DoctorNetwork   Route = "GET /miniswarm/doctor/network"           // []doctor.Finding
+	DoctorNetwork   Route = "GET /miniswarm/doctor/network"           // []problems.Finding
 	DoctorCluster   Route = "GET /miniswarm/doctor/cluster"           // doctor.Cluster
 	Problems        Route = "GET /miniswarm/problems"                 // []problems.Finding
 	Versions        Route = "GET /miniswarm/versions"                 // the result of release.Mixed

@@ -62,9 +62,8 @@ type Server struct {
 	siteProbes   *siteprobe.Log
 }
 
-// NewServer returns a Server. It does not connect to anything yet. manager returns this machine's manager, or the error
-// of [Local.Control].
-func NewServer(cfg Config, manager func() (Manager, error)) (*Server, error) {
+// NewServer returns a Server. It does not connect to anything yet.
+func NewServer(cfg Config) (*Server, error) {
 	if cfg.Local == nil || cfg.Logger == nil {
 		return nil, errors.New("engineapi.Config needs Local and Logger; this is a bug in miniswarm, please report it")
 	}
@@ -83,7 +82,7 @@ func NewServer(cfg Config, manager func() (Manager, error)) (*Server, error) {
 		siteProbes:   &siteprobe.Log{},
 		nodeVersions: &nodeVersions{alike: map[string]versionRange{}},
 	}
-	s.forwarder = &forwarder{local: cfg.Local, manager: manager, elections: cfg.Elections, engine: e, logger: cfg.Logger}
+	s.forwarder = &forwarder{local: cfg.Local, elections: cfg.Elections, engine: e, logger: cfg.Logger}
 	s.auditLog = newAuditLog(s.forwarder)
 	s.addRoutes()
 	return s, nil

@@ -35,13 +35,13 @@ func withForwardedLogin(next http.Handler) http.Handler {
 // entries to the leader through the API.
 func newAuditLog(f *forwarder) *audit.Log {
 	state := func() (snap *cluster.Snapshot) {
-		if c, err := f.manager(); err == nil {
+		if c, err := f.local.Control(); err == nil {
 			snap, _, _ = c.Stale()
 		}
 		return snap
 	}
 	return audit.New(state, func(ctx context.Context, lines []*cluster.AccessEntry) error {
-		if _, err := f.manager(); err != nil && !errors.Is(err, apierror.ErrNotReady) {
+		if _, err := f.local.Control(); err != nil && !errors.Is(err, apierror.ErrNotReady) {
 			return nil // this node was demoted or has left, and no leader will listen to it
 		}
 		body, err := json.Marshal(lines)

@@ -30,7 +30,7 @@ func TestContainersOnInternalNetworksAskTheNodesDNSServer(t *testing.T) {
 		w := newWorld(t)
 		cfg := w.api.cfg
 		cfg.ResolvConfDir = t.TempDir()
-		server, err := New(cfg)
+		server, err := NewServer(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -36,11 +37,11 @@ func TestCertificateSecretsOfAServiceInAStack(t *testing.T) {
 	spec, secret := serviceSpec("web"), &cluster.Secret{}
 	spec.Labels["com.docker.stack.namespace"], spec.Labels[settings.DomainCertificate.Label] = "s", "tls"
 	secret.ID, secret.Spec.Name = "secret1", "tls"
-	req := PlanRequest{Services: []PlannedService{{Spec: spec}}}
+	req := dryrun.Request{Services: []dryrun.Service{{Spec: spec}}}
 	w.control.put(t, aCluster()...)
 	contains(t, w.do("POST", "/miniswarm/plan", req).message(), "there is no secret tls")
-	req.Secrets = []PlannedObject{{ID: "planned", Name: "s_tls"}}
-	must[PlanAnswer](w, http.StatusOK, "POST", "/miniswarm/plan", req)
+	req.Secrets = []dryrun.Object{{ID: "planned", Name: "s_tls"}}
+	must[dryrun.Response](w, http.StatusOK, "POST", "/miniswarm/plan", req)
 
 	svc := &cluster.Service{}
 	svc.ID, svc.Spec = "service1", spec

@@ -14,13 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
-// The bodies of GET /miniswarm/tasks/{id}/explain and GET /miniswarm/services/{id}/explain.
-type (
-	TaskExplanation    = explain.Task
-	ServiceExplanation = explain.Service
-	NodeLack           = explain.NodeLack
-)
-
 func explainTask(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {

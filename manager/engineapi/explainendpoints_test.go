@@ -56,7 +56,7 @@ func TestExplain(t *testing.T) {
 		},
 	}
 
-	task := must[TaskExplanation](w, 200, "GET", "/miniswarm/tasks/task1/explain", nil)
+	task := must[explain.Task](w, 200, "GET", "/miniswarm/tasks/task1/explain", nil)
 	if task.Task.ID != "task1" || task.Service != "web" || len(task.Recorded) != 2 || task.Now.CurrentNode != "node1" ||
 		len(task.Now.Table) != 3 {
 		t.Errorf("task: %+v", task)
@@ -70,14 +70,14 @@ func TestExplain(t *testing.T) {
 			"  it would go to vm2 now: vm2 has the fewest tasks of this service: 0, vm1 has 1\n"+
 			"  the table does not count this task itself\n",
 		"FAILS")
-	waiting := must[TaskExplanation](w, 200, "GET", "/miniswarm/tasks/web.3.task3/explain", nil)
+	waiting := must[explain.Task](w, 200, "GET", "/miniswarm/tasks/web.3.task3/explain", nil)
 	if waiting.Recorded == nil {
 		t.Error("without decisions, Recorded is null")
 	}
 	contains(t, waiting.Text, "pending, desired state running: no suitable node (insufficient resources on 3 nodes)\n",
 		"The leader has no record")
 
-	service := must[ServiceExplanation](w, 200, "GET", "/miniswarm/services/web/explain", nil)
+	service := must[explain.Service](w, 200, "GET", "/miniswarm/services/web/explain", nil)
 	if len(service.Tasks) != 3 || service.Omitted != 0 || service.Next == nil {
 		t.Errorf("service: %d tasks, %d omitted, next %+v", len(service.Tasks), service.Omitted, service.Next)
 	}
@@ -85,13 +85,13 @@ func TestExplain(t *testing.T) {
 		t.Errorf("the ranking is shown %d times", n)
 	}
 	contains(t, service.Text, "For the next replica:\n  it would go to vm2 now: ")
-	limited := must[ServiceExplanation](w, 200, "GET", "/v1.41/miniswarm/services/svc1/explain?limit=1", nil)
+	limited := must[explain.Service](w, 200, "GET", "/v1.41/miniswarm/services/svc1/explain?limit=1", nil)
 	if len(limited.Tasks) != 1 || limited.Omitted != 2 {
 		t.Errorf("limited: %d tasks, %d omitted", len(limited.Tasks), limited.Omitted)
 	}
 	contains(t, limited.Text, "2 more tasks not shown; use --tasks to show more\n")
 
-	got := must[ServiceExplanation](w, 200, "GET", "/miniswarm/services/web/explain?compact=1", nil).Text
+	got := must[explain.Service](w, 200, "GET", "/miniswarm/services/web/explain?compact=1", nil).Text
 	const want = `service web (replicated): 3 tasks
   web.1  running on vm1: chosen because that node had the fewest tasks of this service (4)
     1 task failed before, the last one TIME ago: task: non-zero exit (1)
@@ -125,7 +125,7 @@ func TestExplainGlobalServiceNamesUnsuitableNodes(t *testing.T) {
 	suitable := aNode("node1", "vm1")
 	suitable.Spec.Labels = map[string]string{cluster.LabelAllow: "privileged"}
 	w.control.put(t, suitable, aNode("node2", "vm2"), svc, aTask("task1", svc, 0, "node1", swarm.TaskStateRunning))
-	e := must[ServiceExplanation](w, 200, "GET", "/miniswarm/services/agent/explain?compact=1", nil)
+	e := must[explain.Service](w, 200, "GET", "/miniswarm/services/agent/explain?compact=1", nil)
 	if len(e.Without) != 1 || e.Without[0].Hostname != "vm2" {
 		t.Errorf("unsuitable nodes: %+v", e.Without)
 	}
@@ -140,7 +140,7 @@ func TestExplainShowsFailedTask(t *testing.T) {
 	task := aTask("task1", svc, 1, "node1", swarm.TaskStateRejected)
 	task.DesiredState, task.Status.Err = swarm.TaskStateReady, "No such image: nope:1"
 	w.control.put(t, aNode("node1", "vm1"), svc, task)
-	text := must[ServiceExplanation](w, 200, "GET", "/miniswarm/services/bad/explain?compact=1", nil).Text
+	text := must[explain.Service](w, 200, "GET", "/miniswarm/services/bad/explain?compact=1", nil).Text
 	contains(t, text, "service bad (replicated): 1 task\n", "bad.1  rejected on vm1: No such image: nope:1\n")
 }
 
@@ -163,7 +163,7 @@ func TestExplainReadsTheClusterOnce(t *testing.T) {
 		r := httptest.NewRequest("GET", fmt.Sprintf("/?limit=%d", limit), nil)
 		r.SetPathValue("id", "web")
 		return testing.AllocsPerRun(1, func() {
-			if err := w.api.explainService(complete(w.control), httptest.NewRecorder(), r); err != nil {
+			if err := w.api.explainService(w.control, httptest.NewRecorder(), r); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -172,7 +172,7 @@ func TestExplainReadsTheClusterOnce(t *testing.T) {
 	if one < others || twenty > 3*one {
 		t.Errorf("%.0f allocations for one task, %.0f for 20", one, twenty)
 	}
-	e := must[ServiceExplanation](w, 200, "GET", "/miniswarm/services/web/explain?limit=1000000&compact=1", nil)
+	e := must[explain.Service](w, 200, "GET", "/miniswarm/services/web/explain?limit=1000000&compact=1", nil)
 	if len(e.Tasks) != explain.MaxTasks || e.Omitted != 2 {
 		t.Errorf("without a useful limit: %d tasks, %d omitted", len(e.Tasks), e.Omitted)
 	}

@@ -33,7 +33,7 @@ func (x *explainIndex) maintain(ctx context.Context, local Local) {
 	}
 }
 
-func needsIndex(c Control) bool {
+func needsIndex(c Manager) bool {
 	snap, _, _ := c.Stale()
 	if snap.Len(cluster.KindTask) < indexedTasks {
 		return false
@@ -42,7 +42,7 @@ func needsIndex(c Control) bool {
 	return self
 }
 
-func (x *explainIndex) follow(ctx context.Context, c Control) {
+func (x *explainIndex) follow(ctx context.Context, c Manager) {
 	start, changes, stop := c.Watch()
 	defer stop()
 	index := explain.NewIndex(start)

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/explain"
 )
 
 func TestSummaryOfALargeClusterFollowsItsChanges(t *testing.T) {
@@ -37,8 +38,8 @@ func TestSummaryOfALargeClusterFollowsItsChanges(t *testing.T) {
 			w.control.put(t, step.change)
 			synctest.Wait()
 			const path = "/miniswarm/services/web/explain?compact=1"
-			got := must[ServiceExplanation](w, 200, "GET", path+"&summary=1", nil).Text
-			want := must[ServiceExplanation](w, 200, "GET", path, nil).Text
+			got := must[explain.Service](w, 200, "GET", path+"&summary=1", nil).Text
+			want := must[explain.Service](w, 200, "GET", path, nil).Text
 			if w.api.explainIndex.Load() == nil || got != want || !strings.Contains(got, step.says) {
 				t.Errorf("got\n%swant %q and\n%s", got, step.says, want)
 			}

@@ -23,13 +23,20 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/image/imagestore"
+	"github.com/miniswarm/miniswarm/internal/job/oneoff"
+	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumetransfer"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/orchestrator"
-	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // Docker's errors on machines that are not managers.
@@ -52,7 +59,7 @@ var (
 type fakeLocal struct {
 	mu      sync.Mutex
 	info    swarm.Info
-	control Control
+	control Manager
 	err     error
 	locked  bool   // Init was asked for autolock
 	left    []bool // the force argument of each Leave
@@ -60,7 +67,7 @@ type fakeLocal struct {
 	attach  func(req protocol.AttachRequest) (*Attachment, error)
 	settled int // calls of SettleAttachments
 	// onControl implements Control if it is not nil; guarded by mu.
-	onControl func() (Control, error)
+	onControl func() (Manager, error)
 }
 
 func (l *fakeLocal) SettleAttachments(context.Context) {
@@ -166,7 +173,7 @@ func (l *fakeLocal) Info() swarm.Info {
 	return l.info
 }
 
-func (l *fakeLocal) Control() (Control, error) {
+func (l *fakeLocal) Control() (Manager, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.onControl != nil {
@@ -178,7 +185,7 @@ func (l *fakeLocal) Control() (Control, error) {
 	return l.control, l.err
 }
 
-func (l *fakeLocal) set(info swarm.Info, c Control, err error) {
+func (l *fakeLocal) set(info swarm.Info, c Manager, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.info, l.control, l.err = info, c, err
@@ -386,9 +393,21 @@ func (c *fakeControl) setLog(
 
 func (c *fakeControl) Decisions(taskID string) []orchestrator.Decision { return c.decisions[taskID] }
 
-// Explain is deprecated: it reads the whole cluster for each task.
-func (c *fakeControl) Explain(*cluster.Snapshot, *cluster.Task) scheduler.Decision {
-	panic("package engineapi must not call Explain")
+func (*fakeControl) Carrier() *volumetransfer.Carrier { return nil }
+func (*fakeControl) OneOffs() *oneoff.Holders         { return nil }
+func (*fakeControl) Images() *imagestore.Store        { return nil }
+func (*fakeControl) Unchecked(string) bool            { return false }
+func (*fakeControl) Usage(func(*usage.History)) bool  { return false }
+func (*fakeControl) Autoscaling(string) (autoscale.Decision, bool) {
+	return autoscale.Decision{}, false
+}
+func (*fakeControl) CheckProxies(context.Context) (_, _ []api.ServiceWarning) { return nil, nil }
+func (*fakeControl) FailingDomains(context.Context) []string                  { return nil }
+func (*fakeControl) Confirmed() outcome.Confirmed                             { return nil }
+func (*fakeControl) LogIndexes(context.Context) (map[uint64]uint64, error)    { return nil, errNoSuchPage }
+
+func (*fakeControl) Frames(context.Context, bool) (<-chan simulate.Frame, error) {
+	return nil, errNoSuchPage
 }
 
 // put stores objects without any checks.
@@ -683,7 +702,7 @@ func newWorld(t *testing.T) *world {
 func (w *world) serve(enginePath string) {
 	w.t.Helper()
 	var err error
-	w.api, err = New(
+	w.api, err = NewServer(
 		Config{Local: w.local, Engine: "unix://" + enginePath, Logger: slog.New(slog.DiscardHandler), Version: "1.2.3"})
 	if err != nil {
 		w.t.Fatal(err)

@@ -58,7 +58,7 @@ func FuzzBodies(f *testing.F) {
 		c := newFakeControl()
 		l := &fakeLocal{}
 		l.set(swarm.Info{NodeID: "node1", LocalNodeState: swarm.LocalNodeStateActive, ControlAvailable: true}, c, nil)
-		s, err := New(Config{Local: l, Engine: engine, Logger: slog.New(slog.DiscardHandler)})
+		s, err := NewServer(Config{Local: l, Engine: engine, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -138,7 +138,7 @@ func FuzzRequests(f *testing.F) {
 		c := newFakeControl()
 		l := &fakeLocal{}
 		l.set(swarm.Info{NodeID: "node1", LocalNodeState: swarm.LocalNodeStateActive, ControlAvailable: true}, c, nil)
-		s, err := New(Config{Local: l, Engine: engine, Logger: slog.New(slog.DiscardHandler)})
+		s, err := NewServer(Config{Local: l, Engine: engine, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}

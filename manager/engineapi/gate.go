@@ -27,7 +27,7 @@ type gate struct{ *Server }
 
 // serve turns the connection of a relay into one that has only the rights of a grant.
 func (g gate) serve(w http.ResponseWriter, r *http.Request) error {
-	c, err := g.forwarder.manager()
+	c, err := g.forwarder.local.Control()
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (g gate) serve(w http.ResponseWriter, r *http.Request) error {
 // checkGrant returns an error if the grant was revoked, or if this manager has had no leader for longer than
 // electionTimeout, and so could have missed a revocation.
 func (g gate) checkGrant(grant *cluster.Grant) error {
-	c, err := g.forwarder.manager()
+	c, err := g.forwarder.local.Control()
 	if err != nil {
 		return err
 	}

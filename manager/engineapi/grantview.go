@@ -31,7 +31,7 @@ func readsAllLogs(r *http.Request) bool {
 // managerFor returns this machine's manager. For a request with a grant it returns a read-only view, except on the
 // routes that deploy.
 func (f *forwarder) managerFor(r *http.Request) (Manager, error) {
-	c, err := f.manager()
+	c, err := f.local.Control()
 	g := caller.Of(r.Context()).Grant
 	if err != nil || g == nil || routes.Of(r.Pattern) == routes.Deploy {
 		return c, err
@@ -47,7 +47,7 @@ type viewControl struct {
 	views   *view.Cache
 }
 
-// Read implements Control.
+// Read implements Manager.
 func (c viewControl) Read(ctx context.Context) (*cluster.Snapshot, error) {
 	snap, err := c.Manager.Read(ctx)
 	if err != nil {
@@ -56,18 +56,18 @@ func (c viewControl) Read(ctx context.Context) (*cluster.Snapshot, error) {
 	return c.view(snap), nil
 }
 
-// Stale implements Control.
+// Stale implements Manager.
 func (c viewControl) Stale() (*cluster.Snapshot, time.Duration, bool) {
 	snap, age, known := c.Manager.Stale()
 	return c.view(snap), age, known
 }
 
-// Update implements Control.
+// Update implements Manager.
 func (c viewControl) Update(context.Context, func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error) {
 	return 0, routes.Refusal(c.grant, c.request)
 }
 
-// Decisions implements Control. Their reasons quote the errors of tasks.
+// Decisions implements Manager. Their reasons quote the errors of tasks.
 func (c viewControl) Decisions(taskID string) []orchestrator.Decision {
 	all := slices.Clone(c.Manager.Decisions(taskID))
 	for i := range all {

@@ -222,7 +222,7 @@ func TestTheMasksInAKeysFramesTellNothing(t *testing.T) {
 	svc := aService("svc1", "web", 1)
 	svc.Spec.TaskTemplate.ContainerSpec.Env = []string{"A=one", "A=two"}
 	w.control.put(t, svc)
-	c, _ := w.api.forwarder.manager()
+	c, _ := w.api.forwarder.local.Control()
 	for _, grant := range []*cluster.Grant{nil, {Read: true}} {
 		ctx, response := caller.With(t.Context(), caller.Caller{Grant: grant}), httptest.NewRecorder()
 		err := streamFrames(oneFrame{c}, response, httptest.NewRequestWithContext(ctx, "GET", "/?replayable=1", nil))
@@ -242,7 +242,7 @@ func TestTheMasksInAKeysFramesTellNothing(t *testing.T) {
 }
 
 func TestFramesAreKeptAliveOnlyOnRequest(t *testing.T) {
-	c, _ := newWorld(t).api.forwarder.manager()
+	c, _ := newWorld(t).api.forwarder.local.Control()
 	for header, want := range map[string]byte{"": '{', "true": '\n'} {
 		request, response := httptest.NewRequest("GET", "/", nil), httptest.NewRecorder()
 		request.Header.Set(recording.HeaderKeepAlive, header)

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
@@ -54,7 +55,7 @@ func TestMissingImageOfAnUpdateOrASchedule(t *testing.T) {
 		}}
 		spec := serviceSpec("web")
 		spec.TaskTemplate.ContainerSpec.Image = "app:nosuch"
-		dry := w.do("POST", "/miniswarm/plan", PlanRequest{Services: []PlannedService{{ID: "web", Spec: spec}}})
+		dry := w.do("POST", "/miniswarm/plan", dryrun.Request{Services: []dryrun.Service{{ID: "web", Spec: spec}}})
 		if a := w.editWeb("", func(s *swarm.ServiceSpec) { *s = spec }); a.status != c.want || dry.status != c.want {
 			t.Errorf("%s: update %d %s, dry run %d, want %d", c.name, a.status, a.body, dry.status, c.want)
 		}
@@ -65,7 +66,7 @@ func TestMissingImageOfAnUpdateOrASchedule(t *testing.T) {
 			if schedule != "" && c.want == 422 {
 				wantDry, want = 422, 422
 			}
-			dry := w.do("POST", "/miniswarm/plan", PlanRequest{Services: []PlannedService{{Spec: spec}}})
+			dry := w.do("POST", "/miniswarm/plan", dryrun.Request{Services: []dryrun.Service{{Spec: spec}}})
 			if a := w.do("POST", "/services/create", spec); a.status != want || dry.status != wantDry {
 				t.Errorf("%s: create %s %d %s, dry run %d, want %d", c.name, name, a.status, a.body, dry.status, want)
 			}

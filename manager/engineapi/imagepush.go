@@ -80,7 +80,7 @@ func (p *pushes) checkSent(f *forwarder, r *http.Request) error {
 	if err := httpapi.ReadJSON(r, &req); err != nil {
 		return err
 	}
-	c, err := f.manager()
+	c, err := f.local.Control()
 	if err != nil {
 		return err
 	}

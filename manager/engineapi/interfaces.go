@@ -3,10 +3,7 @@ package engineapi
 import (
 	"context"
 	"io"
-	"net"
 	"net/http"
-	"net/netip"
-	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -15,8 +12,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/attach"
-	"github.com/miniswarm/miniswarm/orchestrator"
-	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 // Local is this machine as a node of a cluster. Package node implements it.
@@ -51,77 +46,15 @@ type Local interface {
 	SettleAttachments(ctx context.Context)
 	// Control returns the cluster as this manager sees it. Otherwise it returns a 503 with Docker's text: the machine
 	// is not in a cluster, a worker or locked, or the managers have no quorum yet.
-	Control() (Control, error)
+	Control() (Manager, error)
 }
 
-// Attachment is the address of a container on a network of the cluster.
-type Attachment struct {
-	// Network is the engine's name for the network.
-	Network string
-	// Address is the container's address. Resolver is the DNS server of the network, invalid if it has none.
-	Address, Resolver netip.Addr
-	// Address6 is the container's IPv6 address, invalid if the network has none on this node.
-	Address6 netip.Addr
-	// Done says that the engine has created or refused the container. Done must be called. The address of a container
-	// that does not exist is then released.
-	Done func()
-}
-
-// attachNode adapts a Local to package attach, which cannot import [Attachment].
-type attachNode struct{ Local }
-
-// Attach implements attach.Node.
-func (n attachNode) Attach(ctx context.Context, req protocol.AttachRequest) (*attach.Attachment, error) {
-	at, err := n.Local.Attach(ctx, req)
-	return (*attach.Attachment)(at), err
-}
-
-// Control is the cluster as an active manager sees it.
-type Control interface {
-	// Leader returns whether this manager leads, and otherwise the leader's node id and address (host:port). Both are
-	// empty without a leader.
-	Leader() (self bool, nodeID, addr string)
-	// Forward returns an authenticated transport for requests to another manager's cluster port, below
-	// protocol.PathEngine.
-	Forward(nodeID string) http.RoundTripper
-	// Read returns a linearizable snapshot.
-	Read(ctx context.Context) (*cluster.Snapshot, error)
-	// Stale returns this manager's own state without waiting, and for how long the manager has known no leader. known
-	// is false if it has not known a leader since its start.
-	Stale() (snap *cluster.Snapshot, age time.Duration, known bool)
-	// Update commits the transaction that fn returns for the newest snapshot. If the cluster has changed in the
-	// meantime, Update calls fn again. Errors of fn are returned unchanged.
-	Update(ctx context.Context, fn func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error)
-	// Watch returns a snapshot and the committed changes that follow. The channel is closed at the end and when its
-	// reader lags. stop ends the watch.
-	Watch() (start *cluster.Snapshot, events <-chan []cluster.Event, stop func())
-	// ConfigureCA returns cl with another CAConfig, which may start a rotation of the root CA. It commits nothing.
-	// Errors with status 400 have Docker's texts.
-	ConfigureCA(ctx context.Context, cl *cluster.Cluster, want swarm.CAConfig) (*cluster.Cluster, error)
-	// IDs returns the source of ids for new objects.
-	IDs() cluster.IDs
-	// Members returns the members of the raft group.
-	Members() []protocol.Member
-	// Reachability returns whether the leader can reach a manager.
-	Reachability(nodeID string) swarm.Reachability
-	// RollCall asks all managers for a response, so that Reachability knows managers that have just died. Only the
-	// leader can do that.
-	RollCall(ctx context.Context) error
-	// TaskLogs reads a task's log from its node line by line, until its end or an error of each.
-	TaskLogs(ctx context.Context, nodeID string, req protocol.LogRequest, each func(protocol.LogMessage) error) error
-	// Dial opens a stream to a node's agent, which handles HTTP requests on it. Only the leader can do that.
-	Dial(ctx context.Context, nodeID string) (net.Conn, error)
-	// Decisions returns the recorded decisions about a task, oldest first.
-	Decisions(taskID string) []orchestrator.Decision
-	// Explain returns what the scheduler would decide about a task at present.
-	//
-	// Deprecated: package engineapi no longer calls it, because each call reads all tasks of the cluster.
-	Explain(snap *cluster.Snapshot, t *cluster.Task) scheduler.Decision
-}
+// Attachment is the address of a container on a network of the cluster. Package node cannot import package attach.
+type Attachment = attach.Attachment
 
 // readObject returns the object that ref names, and the snapshot in which it was found.
 func readObject[T cluster.Object](
-	ctx context.Context, c Control, k cluster.Kind, ref string,
+	ctx context.Context, c Manager, k cluster.Kind, ref string,
 ) (*cluster.Snapshot, T, error) {
 	var none T
 	snap, err := c.Read(ctx)
@@ -134,7 +67,7 @@ func readObject[T cluster.Object](
 
 // changeObject commits what change returns for the object that the request names, and responds with a status.
 func changeObject[T cluster.Object](
-	c Control, w http.ResponseWriter, r *http.Request, k cluster.Kind, status int,
+	c Manager, w http.ResponseWriter, r *http.Request, k cluster.Kind, status int,
 	change func(*cluster.Snapshot, T) (*cluster.Txn, error),
 ) error {
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {

@@ -189,7 +189,7 @@ func TestJobStatus(t *testing.T) {
 		{"scan", []string{"completed on 1 node, 1 failed, 2 in progress",
 			"task s4b (scan.node4): rejected on vm4, desired state shutdown"}},
 	} {
-		e := must[ServiceExplanation](w, 200, "GET", "/miniswarm/services/"+c.service+"/explain", nil)
+		e := must[explain.Service](w, 200, "GET", "/miniswarm/services/"+c.service+"/explain", nil)
 		for _, text := range c.texts {
 			if !strings.Contains(e.Text, text) {
 				t.Errorf("%q is not in:\n%s", text, e.Text)
@@ -198,7 +198,7 @@ func TestJobStatus(t *testing.T) {
 		if e.Next != nil {
 			t.Errorf("%s: a replica more", c.service)
 		}
-		short := must[ServiceExplanation](w, 200, "GET", "/miniswarm/services/"+c.service+"/explain?compact=1", nil)
+		short := must[explain.Service](w, 200, "GET", "/miniswarm/services/"+c.service+"/explain?compact=1", nil)
 		contains(t, short.Text, c.texts[0])
 	}
 }
@@ -212,7 +212,7 @@ func TestExplainLimitsFailedJobTasks(t *testing.T) {
 	for i := range explain.DefaultTasks + 2 {
 		w.control.put(t, givenUp(ofJob(fmt.Sprintf("t%d", i), job, i, "node1", swarm.TaskStateFailed)))
 	}
-	text := must[ServiceExplanation](w, 200, "GET", "/miniswarm/services/job/explain", nil).Text
+	text := must[explain.Service](w, 200, "GET", "/miniswarm/services/job/explain", nil).Text
 	contains(t, text, "22 failed", "and 2 more that failed")
 }
 

@@ -63,7 +63,6 @@ var (
 // forwarder brings requests to the leader.
 type forwarder struct {
 	local     Local
-	manager   func() (Manager, error)
 	elections Elections // may be nil
 	engine    *localengine.Engine
 	logger    *slog.Logger

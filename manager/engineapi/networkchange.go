@@ -37,7 +37,7 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 	if err := httpapi.ReadJSON(rewrite.WithBody(r, body), &req); err != nil {
 		return err
 	}
-	_, notManager := s.forwarder.manager()
+	_, notManager := s.cfg.Local.Control()
 	switch {
 	case notManager == nil && (req.Name == network.NetworkBridge || req.Name == network.NetworkHost):
 		return specs.NetworkExists(req.Name) // the cluster has a predefined network of that name
@@ -118,7 +118,7 @@ func (s *Server) removeAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 	var n network.Inspect
 	err := s.engine.Get(r.Context(), "/networks/"+url.PathEscape(ref), nil, &n)
 	if name := n.Labels[localengine.LabelNetworkName]; err == nil && name != "" {
-		if _, err := s.forwarder.manager(); err != nil {
+		if _, err := s.cfg.Local.Control(); err != nil {
 			return err
 		}
 		return apierror.New(http.StatusForbidden,

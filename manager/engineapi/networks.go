@@ -85,7 +85,7 @@ func networkDriver(n *cluster.Network) string {
 
 // snapshot returns the state of the cluster, or nil if this node cannot read it.
 func (s *Server) snapshot(ctx context.Context) *cluster.Snapshot {
-	c, err := s.forwarder.manager()
+	c, err := s.cfg.Local.Control()
 	if err != nil {
 		return nil
 	}

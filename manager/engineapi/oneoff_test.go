@@ -22,7 +22,7 @@ func TestAOneOffTaskOutlastsAWatchThatLags(t *testing.T) {
 		}
 		c.put(t, append(aCluster(), svc, task(swarm.TaskStateAssigned))...)
 		ended := make(chan api.RunStatus, 1)
-		m := complete(c)
+		m := c
 		go func() { ended <- reportOneOff(t.Context(), m, httptest.NewRecorder(), task(swarm.TaskStateNew)) }()
 		for _, state := range []swarm.TaskState{swarm.TaskStateStarting, swarm.TaskStateRunning} {
 			synctest.Wait()

@@ -24,13 +24,13 @@ import (
 // The CLI uses these endpoints while waiting for a deployment. They also probe domains for the domain check, which
 // compares each domain's HTTP status after a change with its status before.
 
-// confirmationSource is not part of [Manager] for the same reason as [readinessSource].
-type confirmationSource interface{ Confirmed() outcome.Confirmed }
-
 // confirmed must be called before the snapshot is read, which could otherwise lack a crash that preceded a heartbeat.
 func (s *Server) confirmed() outcome.Confirmed {
-	own, _ := s.forwarder.manager()
-	return partOf[confirmationSource](own, absent{}).Confirmed()
+	own, err := s.cfg.Local.Control()
+	if err != nil {
+		return nil
+	}
+	return own.Confirmed()
 }
 
 // rollouts responds with the state of the rollouts of the services in the query. It leaves out those that do not exist.

@@ -97,7 +97,7 @@ func (s *Server) addRoutes() {
 
 		api.AnonymousData:   anonymousData,
 		api.ServiceVersions: serviceVersions,
-		api.ServiceWarnings: s.forwarder.serviceWarnings,
+		api.ServiceWarnings: serviceWarnings,
 	} {
 		s.handleBoth(pattern, s.forwarder.onLeader(e))
 	}
@@ -128,7 +128,7 @@ func (s *Server) addRoutes() {
 	// The socket's handlers for networks decide whether a network is the cluster's, and then send the request here.
 	s.swarm.Handle("POST /networks/create", s.forwarder.onLeader(createNetwork))
 	s.swarm.Handle("DELETE /networks/{id}", s.forwarder.onLeader(removeNetwork))
-	containers := attach.NewProxy(attachNode{s.cfg.Local}, s.engine, s.cfg.ResolvConfDir)
+	containers := attach.NewProxy(s.cfg.Local, s.engine, s.cfg.ResolvConfDir)
 	for pattern, h := range map[api.Route]handler{
 		"GET /_ping":   s.ping,
 		"GET /info":    s.info,

@@ -342,7 +342,7 @@ func TestRequestsSurviveAChangeOfLeader(t *testing.T) {
 	t.Run("the asked one is no manager any more", func(t *testing.T) {
 		f.control.setLeader(false, "node1", right)
 		asked := 0
-		leader.local.onControl = func() (Control, error) {
+		leader.local.onControl = func() (Manager, error) {
 			if asked++; asked == 1 {
 				return nil, errWorker
 			}

@@ -20,7 +20,7 @@ func (s *Server) Run(ctx context.Context) error {
 	others.Go(func() { s.explainIndex.maintain(ctx, s.cfg.Local) })
 	others.Go(func() { s.auditLog.Run(ctx, s.cfg.Logger) })
 	for {
-		if c, err := s.forwarder.manager(); err == nil {
+		if c, err := s.cfg.Local.Control(); err == nil {
 			s.publishChanges(ctx, c)
 		}
 		if !beat.Wait(ctx, watchRetry) {

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
@@ -46,8 +47,8 @@ func TestWhatIsSaidAboutSocketMounts(t *testing.T) {
 		if c.refused {
 			continue
 		}
-		plan := must[PlanAnswer](w, 200, "POST", "/miniswarm/plan",
-			PlanRequest{Services: []PlannedService{{Spec: spec}}})
+		plan := must[dryrun.Response](w, 200, "POST", "/miniswarm/plan",
+			dryrun.Request{Services: []dryrun.Service{{Spec: spec}}})
 		if strings.Contains(plan.Text, "control of the whole cluster") != c.noted {
 			t.Errorf("%s: the dry run says:\n%s", c.name, plan.Text)
 		}

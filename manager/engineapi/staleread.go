@@ -51,13 +51,13 @@ type staleControl struct {
 	snap *cluster.Snapshot
 }
 
-// Read implements Control.
+// Read implements Manager.
 func (c staleControl) Read(context.Context) (*cluster.Snapshot, error) { return c.snap, nil }
 
-// Carrier implements CarrierSource. Only the leader knows how far a transfer is.
+// Carrier implements Manager. Only the leader knows how far a transfer is.
 func (staleControl) Carrier() *volumetransfer.Carrier { return nil }
 
-// Reachability implements Control. Only the leader knows which managers are unreachable: the others hear from the
+// Reachability implements Manager. Only the leader knows which managers are unreachable: the others hear from the
 // leader alone.
 func (c staleControl) Reachability(nodeID string) swarm.Reachability {
 	r := c.Manager.Reachability(nodeID)

@@ -58,7 +58,7 @@ func addImageRoutes(f *forwarder, socket, swarm *http.ServeMux, handleBoth func(
 		api.ReadBlob:     readBlob,
 	} {
 		socket.Handle(string(route), handler(func(w http.ResponseWriter, r *http.Request) error {
-			c, err := f.manager()
+			c, err := f.local.Control()
 			if err != nil {
 				return err
 			}
@@ -154,7 +154,7 @@ func (s *Server) inspectDistribution(w http.ResponseWriter, r *http.Request) err
 	if restricted(r) && (err != nil || !strings.HasSuffix(r.URL.Path, "/json")) { // the engine gets the path
 		return apierror.BadRequest("%.200q is not the name of an image; write it as NAME[:TAG], in lowercase", ref)
 	}
-	img, err := findStoredImage(r.Context(), s.forwarder.manager, ref)
+	img, err := findStoredImage(r.Context(), s.cfg.Local.Control, ref)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 )
 
@@ -70,14 +71,14 @@ func TestStoredImagesNeedNoRegistry(t *testing.T) {
 		"update": w.editWeb("", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.ContainerSpec.Image = imagecheck.ImageOf(other)
 		}),
-		"dry run": w.do("POST", "/miniswarm/plan", PlanRequest{Services: []PlannedService{{ID: "other", Spec: other}}}),
+		"dry run": w.do("POST", "/miniswarm/plan", dryrun.Request{Services: []dryrun.Service{{ID: "other", Spec: other}}}),
 	} {
 		if !strings.Contains(a.body, "miniswarm image rm registry:5000/app:1") {
 			t.Errorf("%s is silent about the registry: %d %s", what, a.status, a.body)
 		}
 	}
 	spec.TaskTemplate.ContainerSpec.Image = "app:other"
-	plan := PlanRequest{Services: []PlannedService{{ID: "web", Spec: spec}}}
+	plan := dryrun.Request{Services: []dryrun.Service{{ID: "web", Spec: spec}}}
 	if a := w.do("POST", "/miniswarm/plan", plan); a.status != 422 {
 		t.Errorf("the dry run accepts another platform: %d %s", a.status, a.body)
 	}

@@ -126,7 +126,7 @@ func (s *Server) streamLogs(
 	}
 	m := logManager{c, s.cfg.Local.Info().NodeID}
 	logs.NewStream(m, q, subject, logs.NewWriter(w, rc.Flush, q, tty)).Run(r.Context(), func() bool {
-		_, err := s.forwarder.manager()
+		_, err := s.cfg.Local.Control()
 		return err == nil
 	})
 }
@@ -139,13 +139,13 @@ func relayTaskLog(c Manager, w http.ResponseWriter, r *http.Request) error {
 
 // logManager marks its requests to the leader as forwarded.
 type logManager struct {
-	Control
+	Manager
 	nodeID string
 }
 
 // Forward implements logs.Manager.
 func (m logManager) Forward(nodeID string) http.RoundTripper {
-	return markForwarded{m.Control.Forward(nodeID), m.nodeID}
+	return markForwarded{m.Manager.Forward(nodeID), m.nodeID}
 }
 
 type markForwarded struct {

@@ -27,31 +27,18 @@ func nodeWarnings(c Manager, w http.ResponseWriter, r *http.Request, req api.Pla
 	return reply(w, http.StatusOK, api.NodeWarningsResponse{Warnings: messages, Notes: notes})
 }
 
-// readinessSource knows which tasks of updates could not be compared with the old replicas. It is not part of
-// [Manager], because a new method would break that public interface.
-type readinessSource interface {
-	Unchecked(taskID string) bool
-}
-
 // serviceWarnings responds with what the nodes and the leader warn of about a service.
-func (f *forwarder) serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
+func serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
 	if err != nil {
 		return err
 	}
 	// A command that probes the domains itself knows more about why requests fail, and sends requests=false.
-	options := warnings.Options{FailingRequests: r.URL.Query().Get("requests") != "false", Unchecked: f.isUnchecked}
+	options := warnings.Options{FailingRequests: r.URL.Query().Get("requests") != "false", Unchecked: c.Unchecked}
 	options.StoppedFirst = func(taskID string) bool {
 		return slices.ContainsFunc(c.Decisions(taskID), func(d orchestrator.Decision) bool { return d.StopsFirst })
 	}
 	return reply(w, http.StatusOK, warnings.ForService(r.Context(), c, snap, svc, options))
-}
-
-// isUnchecked asks this node's own manager, because that of an endpoint is a wrapper with only the methods of Manager.
-func (f *forwarder) isUnchecked(taskID string) bool {
-	own, _ := f.manager()
-	checks, ok := own.(readinessSource)
-	return ok && checks.Unchecked(taskID)
 }
 
 // anonymousData responds with the paths at which a service has data in anonymous volumes or writable files.

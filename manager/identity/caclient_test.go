@@ -50,7 +50,7 @@ func TestRenewCertificateRefusedInHandshake(t *testing.T) {
 	stopped := &clock{} // this node's clock has stood still for a year
 	slow := storeOf(t, worker.Current(), stopped)
 	tc.clock.shift(DefaultValidity + 30*24*time.Hour)
-	if _, err := Found(tc.ca, tc.store, tc.store.Current().Identity, 365*24*time.Hour); err != nil {
+	if _, err := Bootstrap(tc.ca, tc.store, tc.store.Current().Identity, 365*24*time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	for range 20 { // the reset that follows the alert must never hide it

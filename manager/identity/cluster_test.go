@@ -62,7 +62,7 @@ func newTestCluster(t *testing.T, skew time.Duration) *testCluster {
 	}
 	tc.store = newTestStore(t, tc.clock)
 	id := Identity{NodeID: "manager000000000000000001", ClusterID: testClusterID, Role: Manager}
-	if _, err := Found(tc.ca, tc.store, id, 0); err != nil {
+	if _, err := Bootstrap(tc.ca, tc.store, id, 0); err != nil {
 		t.Fatal(err)
 	}
 	tc.nodes[id.NodeID] = Manager

@@ -17,7 +17,7 @@ func TestRenewerReplacesACertificateFromTheFuture(t *testing.T) {
 				a := newAuthority(t)
 				c := &clock{offset: year}
 				ca := must(LoadCA(a.c.RootCA, a.c.RootCAKey, CAConfig{Now: c.now}))
-				old := must(Found(ca, a.store, testIdentity, 0))
+				old := must(Bootstrap(ca, a.store, testIdentity, 0))
 				if failFor > 0 {
 					c.shift(DefaultValidity * 9 / 10)
 				}
@@ -64,7 +64,7 @@ func TestCertificateFromTheFutureAllowsOnlyItsRenewal(t *testing.T) {
 	worker := tc.join(Worker)
 	stranger := newTestCluster(t, year).join(Worker)
 	tc.clock.shift(-year)
-	must(Found(tc.ca, tc.store, tc.store.Current().Identity, 0))
+	must(Bootstrap(tc.ca, tc.store, tc.store.Current().Identity, 0))
 	issuer := periodRecorder{tc, make(chan Period, 3)}
 	addr := tc.serve(tc.store, issuer)
 	client := NewClient(ClientConfig{})

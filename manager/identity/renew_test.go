@@ -34,7 +34,7 @@ func startRenewal(t *testing.T, validity time.Duration, random float64, fail fun
 	v := &renewal{t: t, start: time.Now(), fail: fail, role: Worker, ended: make(chan error, 1)}
 	v.ca = must(NewCA(CAConfig{}))
 	v.store = must(NewStore(StoreConfig{Dir: t.TempDir()}))
-	must(Found(v.ca, v.store, testIdentity, validity))
+	must(Bootstrap(v.ca, v.store, testIdentity, validity))
 	v.r = must(NewRenewer(RenewerConfig{
 		Store: v.store,
 		Request: func(_ context.Context, csr []byte) (IssueResponse, error) {
@@ -284,7 +284,7 @@ func TestRenewerNoticesASetClock(t *testing.T) {
 		c := &clock{}
 		ca := must(NewCA(CAConfig{Now: c.now}))
 		store := must(NewStore(StoreConfig{Dir: t.TempDir(), Now: c.now}))
-		must(Found(ca, store, testIdentity, 99*time.Hour))
+		must(Bootstrap(ca, store, testIdentity, 99*time.Hour))
 		renewed := 0
 		r := must(NewRenewer(RenewerConfig{
 			Store: store, Now: c.now, Random: func() float64 { return 0 },
@@ -317,7 +317,7 @@ func TestRenewerWithAClockFarAhead(t *testing.T) {
 		c.shift(40 * time.Minute)
 		ca := must(NewCA(CAConfig{}))
 		store := must(NewStore(StoreConfig{Dir: t.TempDir(), Now: c.now}))
-		must(Found(ca, store, testIdentity, time.Hour))
+		must(Bootstrap(ca, store, testIdentity, time.Hour))
 		renewed := 0
 		r := must(NewRenewer(RenewerConfig{
 			Store: store, Now: c.now, Random: func() float64 { return 0.5 },
@@ -365,7 +365,7 @@ func TestRenewerKeepsCredentialsAfterAnInvalidResponse(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			store := must(NewStore(StoreConfig{Dir: t.TempDir()}))
-			before := must(Found(ca, store, testIdentity, 0))
+			before := must(Bootstrap(ca, store, testIdentity, 0))
 			r := must(NewRenewer(RenewerConfig{Store: store,
 				Request: func(_ context.Context, csr []byte) (IssueResponse, error) {
 					cert, err := c.respond(csr)

@@ -37,7 +37,7 @@ func newAuthority(t *testing.T) *authority {
 	t.Helper()
 	a := &authority{t: t, store: must(NewStore(StoreConfig{Dir: t.TempDir()}))}
 	ca := must(NewCA(CAConfig{}))
-	must(Found(ca, a.store, Identity{"manager000000000000000001", testClusterID, Manager}, 0))
+	must(Bootstrap(ca, a.store, Identity{"manager000000000000000001", testClusterID, Manager}, 0))
 	a.Authority = must(NewAuthority(AuthorityConfig{Store: a.store, Logger: slog.New(slog.NewTextHandler(&a.log, nil))}))
 	a.c = &cluster.Cluster{RootCA: ca.Root().PEM(), RootCAKey: must(ca.KeyPEM()),
 		JoinTokens: must(NewJoinTokens(ca.Root().PEM(), nil))}
@@ -319,7 +319,7 @@ func TestExpiredCertificateCanBeRenewed(t *testing.T) {
 	// The manager itself has a new certificate.
 	ca := must(LoadCA(tc.RootPEM(), must(tc.ca.KeyPEM()), CAConfig{Now: year.now}))
 	manager := newTestStore(t, year)
-	must(Found(ca, manager, tc.store.Current().Identity, 0))
+	must(Bootstrap(ca, manager, tc.store.Current().Identity, 0))
 	tc.ca, tc.clock = ca, year
 	addr := tc.serve(manager, tc)
 	for _, s := range []*Store{node, other, thief, removed, stranger} {
@@ -376,7 +376,7 @@ func TestExpiredCertificateCanBeRenewed(t *testing.T) {
 		t.Errorf("a certificate without its key was renewed: %+v", resp)
 	}
 	year.shift(maxExpired)
-	must(Found(ca, manager, tc.store.Current().Identity, 0))
+	must(Bootstrap(ca, manager, tc.store.Current().Identity, 0))
 	if resp, err := renew(node); err == nil || errors.Is(err, ErrRemoved) ||
 		!strings.Contains(err.Error(), "leave the cluster and join again") {
 		t.Errorf("renewal a year after it expired: %+v, %v", resp, err)
@@ -413,7 +413,7 @@ func TestManagerSignsItsOwnCertificate(t *testing.T) {
 func TestTrustOfRoots(t *testing.T) {
 	ca, next := must(NewCA(CAConfig{})), must(NewCA(CAConfig{}))
 	store := must(NewStore(StoreConfig{Dir: t.TempDir()}))
-	must(Found(ca, store, testIdentity, 0))
+	must(Bootstrap(ca, store, testIdentity, 0))
 	both := must(ParseRoot(append(ca.Root().PEM(), next.Root().PEM()...)))
 	if changed, err := store.Trust(both); !changed || err != nil {
 		t.Fatalf("trusting both: %v, %v", changed, err)

@@ -46,7 +46,7 @@ func TestRequireRole(t *testing.T) {
 
 	// This node belongs to another cluster with the same root CA.
 	cousin := newTestStore(t, tc.clock)
-	if _, err := Found(tc.ca, cousin, Identity{"cousin", "othercluster", Manager}, 0); err != nil {
+	if _, err := Bootstrap(tc.ca, cousin, Identity{"cousin", "othercluster", Manager}, 0); err != nil {
 		t.Fatal(err)
 	}
 	cousinConf := ClientTLS(cousin, Manager, "")
@@ -152,7 +152,7 @@ func TestHandshakes(t *testing.T) {
 	managerID := manager.Current().Identity.NodeID
 	stranger := newTestCluster(t, 0).store
 	cousin := newTestStore(t, tc.clock)
-	if _, err := Found(tc.ca, cousin, Identity{"cousin", "othercluster", Manager}, 0); err != nil {
+	if _, err := Bootstrap(tc.ca, cousin, Identity{"cousin", "othercluster", Manager}, 0); err != nil {
 		t.Fatal(err)
 	}
 	empty := newTestStore(t, tc.clock)
@@ -253,10 +253,10 @@ func TestRenewalTakesEffectWithoutRestart(t *testing.T) {
 
 	id.Role = Manager // a promotion
 	tc.change(func() { tc.nodes[id.NodeID] = Manager })
-	if _, err := Found(tc.ca, worker, id, 0); err != nil {
+	if _, err := Bootstrap(tc.ca, worker, id, 0); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Found(tc.ca, tc.store, tc.store.Current().Identity, time.Hour); err != nil {
+	if _, err := Bootstrap(tc.ca, tc.store, tc.store.Current().Identity, time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	if got := ask(old); got != "worker "+id.NodeID {

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/metrics/meter"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
@@ -34,22 +35,22 @@ const (
 )
 
 // disk checks the file system of the state directory.
-func (m Machine) disk(ctx context.Context) []Finding {
+func (m Machine) disk(ctx context.Context) []problems.Finding {
 	const check = "disk"
 	if _, err := os.Stat(m.StateDir); errors.Is(err, fs.ErrNotExist) {
-		return []Finding{Good(check, "state directory %s does not exist yet", m.StateDir)}
+		return []problems.Finding{problems.Good(check, "state directory %s does not exist yet", m.StateDir)}
 	}
 	advice := func() string { return FreeSpaceAdvice(m.StateDir, m.engineDir(ctx)) + "." }
 	out, err := space(check, m.StateDir, advice, "a manager stops when its disk is full")
 	if err != nil {
-		return []Finding{Broken(check, "Check the owner and permissions of the state directory, "+
+		return []problems.Finding{problems.Broken(check, "Check the owner and permissions of the state directory, "+
 			"or run the command with sudo.", "%s: %v", m.StateDir, err)}
 	}
 	return append(out, m.latency(ctx))
 }
 
 // engineDisks checks each file system of the engine's directories once.
-func (m Machine) engineDisks(dirs []string) (out []Finding) {
+func (m Machine) engineDisks(dirs []string) (out []problems.Finding) {
 	for _, dir := range slices.CompactFunc(dirs, func(a, b string) bool { return device(a) == device(b) }) {
 		out = append(out, m.engineDisk(dir)...)
 	}
@@ -57,7 +58,7 @@ func (m Machine) engineDisks(dirs []string) (out []Finding) {
 }
 
 // engineDisk checks the file system of images and containers, unless the state directory is on the same one.
-func (m Machine) engineDisk(root string) []Finding {
+func (m Machine) engineDisk(root string) []problems.Finding {
 	const check = "engine disk"
 	if root == "" || !strings.HasPrefix(m.EngineHost, "unix://") || device(root) == device(m.StateDir) {
 		return nil
@@ -74,7 +75,7 @@ func (m Machine) engineDisk(root string) []Finding {
 }
 
 // space checks the free space of the file system of dir. consequence says what happens without space.
-func space(check, dir string, advice func() string, consequence string) (out []Finding, err error) {
+func space(check, dir string, advice func() string, consequence string) (out []problems.Finding, err error) {
 	disk, err := diskspace.Of(dir)
 	if err != nil {
 		return nil, err
@@ -82,14 +83,14 @@ func space(check, dir string, advice func() string, consequence string) (out []F
 	free, total := disk.Free, disk.Total
 	switch says := fmt.Sprintf("%s free of %s at %s", formatBytes(free), formatBytes(total), dir); {
 	case free < failureSpace:
-		out = append(out, Broken(check, advice(), "%s; %s", says, consequence).About("full"+dir))
+		out = append(out, problems.Broken(check, advice(), "%s; %s", says, consequence).About("full"+dir))
 	case usage.DiskNearlyFull(float64(free), float64(total)):
-		out = append(out, Bad(check, advice(), "%s", says).About("full"+dir))
+		out = append(out, problems.Bad(check, advice(), "%s", says).About("full"+dir))
 	default:
-		out = append(out, Good(check, "%s", says))
+		out = append(out, problems.Good(check, "%s", says))
 	}
 	if disk.Inodes > 0 && disk.FreeInodes < 1000 {
-		out = append(out, Bad(check,
+		out = append(out, problems.Bad(check,
 			"Delete unneeded files, as each uses an inode; 'du --inodes -x DIR' shows where most of them are.",
 			"%d inodes free of %d at %s", disk.FreeInodes, disk.Inodes, dir).About("inodes"+dir))
 	}
@@ -97,11 +98,11 @@ func space(check, dir string, advice func() string, consequence string) (out []F
 }
 
 // latency measures how long the disk takes to store a block durably. Raft waits for that with every change.
-func (m Machine) latency(ctx context.Context) Finding {
+func (m Machine) latency(ctx context.Context) problems.Finding {
 	const check = "disk latency"
 	f, err := os.CreateTemp(m.StateDir, ".doctor-*")
 	if err != nil {
-		return Broken(check, "Check that the file system is neither full nor read-only, "+
+		return problems.Broken(check, "Check that the file system is neither full nor read-only, "+
 			"and the directory's permissions.", "cannot write to %s: %v", m.StateDir, err)
 	}
 	defer os.Remove(f.Name())
@@ -121,21 +122,21 @@ func (m Machine) latency(ctx context.Context) Finding {
 			err = f.Sync()
 		}
 		if err != nil {
-			return Broken(check, "Free space on the disk. If the kernel's log (dmesg) shows disk errors, replace the disk.",
+			return problems.Broken(check, "Free space on the disk. If the kernel's log (dmesg) shows disk errors, replace the disk.",
 				"cannot write to %s: %v", m.StateDir, err)
 		}
 		took = append(took, time.Since(began))
 		memoryFull = memoryFull || node.Sample(nil).Node.MemoryFull()
 	}
 	if len(took) == 0 {
-		return Bad(check, "Run 'miniswarm doctor' again.",
+		return problems.Bad(check, "Run 'miniswarm doctor' again.",
 			"the check timed out before it could measure the disk's speed")
 	}
 	slices.Sort(took)
 	return latencyFinding(check, took[len(took)/2].Round(10*time.Microsecond), memoryFull)
 }
 
-func latencyFinding(check string, median time.Duration, memoryFull bool) Finding {
+func latencyFinding(check string, median time.Duration, memoryFull bool) problems.Finding {
 	advice := "Find out what keeps the disk busy: every cluster change waits for it. Or, on that node: 1. " +
 		"Run 'miniswarm stop'. 2. Move the state directory to a faster disk. 3. " +
 		"Set MINISWARM_STATE_DIR in /etc/default/miniswarm. 4. Run 'miniswarm start'."
@@ -145,11 +146,11 @@ func latencyFinding(check string, median time.Duration, memoryFull bool) Finding
 	const says = "writing 4 KiB to disk (with fsync) takes %s"
 	switch {
 	case median >= failureLatency:
-		return Broken(check, advice, says+", too slow for a manager", median)
+		return problems.Broken(check, advice, says+", too slow for a manager", median)
 	case median >= warningLatency:
-		return Bad(check, advice, says, median)
+		return problems.Bad(check, advice, says, median)
 	}
-	return Good(check, says, median)
+	return problems.Good(check, says, median)
 }
 
 func formatBytes(n uint64) string {

@@ -16,7 +16,8 @@ import (
 	"github.com/docker/docker/api/types/versions"
 	"golang.org/x/sys/unix"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/node/internal/enginefit"
 )
@@ -32,45 +33,45 @@ const (
 )
 
 // engine checks the Docker Engine.
-func (m Machine) engine(ctx context.Context) []Finding {
+func (m Machine) engine(ctx context.Context) []problems.Finding {
 	const check = "engine"
 	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
 	defer cancel()
 	info, err := m.Engine(ctx)
-	if err != nil && !docker.ValidAddress(m.EngineHost) {
-		return []Finding{Broken(check,
+	if err != nil && !engineclient.ValidAddress(m.EngineHost) {
+		return []problems.Finding{problems.Broken(check,
 			"Set --engine (MINISWARM_ENGINE in /etc/default/miniswarm) to unix:///PATH or tcp://HOST:PORT.",
 			"%q is not a valid Docker Engine address", m.EngineHost)}
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return []Finding{Broken(check, "1. "+timedcheck.Hint+" 2. If the machine is idle, read the engine's log "+
+		return []problems.Finding{problems.Broken(check, "1. "+timedcheck.Hint+" 2. If the machine is idle, read the engine's log "+
 			"('journalctl -u docker'), and restart the engine.",
 			"the Docker Engine at %s is overloaded or hangs: a request timed out after %s%s",
 			m.EngineHost, engineTimeout, timedcheck.Load())}
 	}
 	if err != nil {
-		reason := strings.TrimPrefix(err.Error(), docker.ErrUnavailable.Error()+": ") // which repeats the message
-		return []Finding{Broken(check, "1. Start it: 'systemctl start docker'. 2. If that fails, read its log: "+
+		reason := strings.TrimPrefix(err.Error(), engineclient.ErrUnavailable.Error()+": ") // which repeats the message
+		return []problems.Finding{problems.Broken(check, "1. Start it: 'systemctl start docker'. 2. If that fails, read its log: "+
 			"'journalctl -u docker'.", "the Docker Engine at %s is not responding: %s", m.EngineHost, reason)}
 	}
-	out := []Finding{Good(check, "version %s, storage driver %s, cgroup v%s (%s), %s", info.ServerVersion, info.Driver,
+	out := []problems.Finding{problems.Good(check, "version %s, storage driver %s, cgroup v%s (%s), %s", info.ServerVersion, info.Driver,
 		cmp.Or(info.CgroupVersion, "1"), info.CgroupDriver, liveRestore(info))}
 	if versions.LessThan(info.ServerVersion, oldestEngine) {
-		out = append(out, Bad(check, "Upgrade it to "+oldestEngine+" or newer.",
+		out = append(out, problems.Bad(check, "Upgrade it to "+oldestEngine+" or newer.",
 			"the engine is version %s", info.ServerVersion))
 	}
 	if info.Driver == "vfs" {
-		out = append(out, Bad(check, "Use the storage driver overlay2: see Docker's documentation.",
+		out = append(out, problems.Bad(check, "Use the storage driver overlay2: see Docker's documentation.",
 			"the storage driver is vfs, which copies every image for every container"))
 	}
 	if !info.MemoryLimit { // no warning: a cluster that sets no limits is healthy, and doctor would always fail
-		out = append(out, Note(check, "the engine cannot limit memory, so it ignores the memory limits of services; "+
+		out = append(out, problems.Note(check, "the engine cannot limit memory, so it ignores the memory limits of services; "+
 			"if you set any, add cgroup_enable=memory to the kernel's command line "+
 			"(/boot/firmware/cmdline.txt on Raspberry Pi OS), and reboot"))
 	}
 	out = append(out, enginefit.Findings(info, m.EngineHost)...)
-	if m.DataPlane && docker.Rootless(info) {
-		out = append(out, Broken(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to the socket "+
+	if m.DataPlane && engineclient.Rootless(info) {
+		out = append(out, problems.Broken(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to the socket "+
 			"of an engine that runs as root, or do without published ports and overlay networks: "+
 			"set MINISWARM_NO_DATA_PLANE=true. Then run 'miniswarm stop && miniswarm start'.",
 			"the engine is rootless, so published ports and overlay networks cannot reach its containers"))
@@ -101,17 +102,17 @@ func (m Machine) engineDir(ctx context.Context) string {
 }
 
 // mounts checks whether the engine sees the mounts of this machine's processes. Secrets depend on it.
-func (m Machine) mounts() []Finding {
+func (m Machine) mounts() []problems.Finding {
 	const check = "mounts"
 	path, ok := strings.CutPrefix(m.EngineHost, "unix://")
 	if !ok {
-		return []Finding{Bad(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to a unix socket "+
+		return []problems.Finding{problems.Bad(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to a unix socket "+
 			"such as unix:///var/run/docker.sock, then run 'miniswarm stop && miniswarm start'.",
 			"the engine at %s may be on another machine, where containers cannot get their secrets", m.EngineHost)}
 	}
 	pid, err := socketServer(path)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return []Finding{timedcheck.TimedOut(check, "the mounts check timed out%s", timedcheck.Load())}
+		return []problems.Finding{timedcheck.TimedOut(check, "the mounts check timed out%s", timedcheck.Load())}
 	}
 	if err != nil || pid == 0 {
 		return nil // not running, or in another PID namespace
@@ -122,12 +123,12 @@ func (m Machine) mounts() []Finding {
 	case err != nil || err2 != nil:
 		return nil
 	case theirs != ours:
-		return []Finding{Bad(check, "Run miniswarm in the engine's mount namespace: remove PrivateTmp=, "+
+		return []problems.Finding{problems.Bad(check, "Run miniswarm in the engine's mount namespace: remove PrivateTmp=, "+
 			"ProtectSystem=, PrivateMounts= and the like from the systemd units of miniswarm and docker, "+
 			"and restart those that changed.",
 			"the engine (process %d) is in another mount namespace, so containers may not get their secrets", pid)}
 	}
-	return []Finding{Good(check, "the engine shares miniswarm's mounts, so containers can get their secrets")}
+	return []problems.Finding{problems.Good(check, "the engine shares miniswarm's mounts, so containers can get their secrets")}
 }
 
 // socketServer returns the process that responds on the engine's socket, 0 if it is in another PID namespace.

@@ -15,12 +15,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
+
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 // has looks for a finding. A finding that is not ok must come with a hint.
-func has(fs []Finding, check string, level Level, says string) bool {
-	return slices.ContainsFunc(fs, func(f Finding) bool {
-		return f.Check == check && f.Level == level && strings.Contains(f.Says, says) && (level == Ok) == (f.Cure == "")
+func has(fs []problems.Finding, check string, level problems.Level, says string) bool {
+	return slices.ContainsFunc(fs, func(f problems.Finding) bool {
+		return f.Check == check && f.Level == level && strings.Contains(f.Says, says) && (level == problems.Ok) == (f.Cure == "")
 	})
 }
 
@@ -38,16 +40,16 @@ func TestEngine(t *testing.T) {
 		name  string
 		info  system.Info
 		err   error
-		level Level
+		level problems.Level
 		says  string
 	}{
-		{"good", good, nil, Ok, "version 28.5.2, storage driver overlay2, cgroup v2 (systemd), live-restore is on"},
-		{"stopped", system.Info{}, errors.New("connection refused"), Failure, "is not responding: connection refused"},
-		{"an old version", old, nil, Warning, "19.03.1"},
-		{"the storage driver vfs", slow, nil, Warning, "vfs"},
-		{"no memory controller", unlimited, nil, Ok, "add cgroup_enable=memory"},
-		{"rootless", rootless, nil, Failure, "rootless"},
-		{"in a Docker Swarm", inSwarm, nil, Failure, "Docker Swarm"},
+		{"good", good, nil, problems.Ok, "version 28.5.2, storage driver overlay2, cgroup v2 (systemd), live-restore is on"},
+		{"stopped", system.Info{}, errors.New("connection refused"), problems.Failure, "is not responding: connection refused"},
+		{"an old version", old, nil, problems.Warning, "19.03.1"},
+		{"the storage driver vfs", slow, nil, problems.Warning, "vfs"},
+		{"no memory controller", unlimited, nil, problems.Ok, "add cgroup_enable=memory"},
+		{"rootless", rootless, nil, problems.Failure, "rootless"},
+		{"in a Docker Swarm", inSwarm, nil, problems.Failure, "Docker Swarm"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := Machine{
@@ -56,7 +58,7 @@ func TestEngine(t *testing.T) {
 				EngineHost: "unix:///nowhere",
 				Engine:     func(context.Context) (system.Info, error) { return c.info, c.err },
 			}
-			if fs := m.engine(t.Context()); !has(fs, "engine", c.level, c.says) || Worst(fs) != c.level {
+			if fs := m.engine(t.Context()); !has(fs, "engine", c.level, c.says) || problems.Worst(fs) != c.level {
 				t.Errorf("%+v", fs)
 			}
 		})
@@ -72,7 +74,7 @@ func TestSnapIsNamedInsteadOfItsMounts(t *testing.T) {
 		EngineHost: "tcp://nowhere:2375", // the check of mounts would warn
 		Engine:     func(context.Context) (system.Info, error) { return snap, nil },
 	}
-	if fs := m.engine(t.Context()); !has(fs, "engine", Warning, "snap") || has(fs, "mounts", Warning, "") {
+	if fs := m.engine(t.Context()); !has(fs, "engine", problems.Warning, "snap") || has(fs, "mounts", problems.Warning, "") {
 		t.Errorf("%+v", fs)
 	}
 }
@@ -81,7 +83,7 @@ func TestInvalidEngineAddress(t *testing.T) {
 	fail := func(context.Context) (system.Info, error) { return system.Info{}, errors.New("failed") }
 	for _, host := range []string{"/nowhere", "tcp://localhost:237S", "ssh://nowhere"} {
 		fs := Machine{EngineHost: host, Engine: fail}.engine(t.Context())
-		if !has(fs, "engine", Failure, "not a valid Docker Engine address") || !strings.Contains(fs[0].Cure,
+		if !has(fs, "engine", problems.Failure, "not a valid Docker Engine address") || !strings.Contains(fs[0].Cure,
 			"--engine") {
 			t.Errorf("%s: %+v", host, fs)
 		}
@@ -104,14 +106,14 @@ func TestKernelSettings(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		files map[string]string
-		level Level
+		level problems.Level
 		says  string
 	}{
-		{"good", map[string]string{forward: "1\n", filter: "2\n"}, Ok, "ip_forward 1, rp_filter 2"},
-		{"no forwarding", map[string]string{forward: "0\n"}, Failure, `net.ipv4.ip_forward is "0"`},
-		{"unreadable", nil, Failure, "cannot read net.ipv4.ip_forward"},
+		{"good", map[string]string{forward: "1\n", filter: "2\n"}, problems.Ok, "ip_forward 1, rp_filter 2"},
+		{"no forwarding", map[string]string{forward: "0\n"}, problems.Failure, `net.ipv4.ip_forward is "0"`},
+		{"unreadable", nil, problems.Failure, "cannot read net.ipv4.ip_forward"},
 		{"many connections", map[string]string{forward: "1", tracked: "95", trackedMax: "100"},
-			Warning, "tracks 95 connections, and its limit is 100"},
+			problems.Warning, "tracks 95 connections, and its limit is 100"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			root := t.TempDir()
@@ -122,7 +124,7 @@ func TestKernelSettings(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if fs := settings(root); !has(fs, "settings", c.level, c.says) || Worst(fs) != c.level {
+			if fs := settings(root); !has(fs, "settings", c.level, c.says) || problems.Worst(fs) != c.level {
 				t.Errorf("%+v", fs)
 			}
 		})
@@ -131,7 +133,7 @@ func TestKernelSettings(t *testing.T) {
 
 func TestStateDirectory(t *testing.T) {
 	m := Machine{StateDir: filepath.Join(t.TempDir(), "none")}
-	if fs := m.disk(t.Context()); !has(fs, "disk", Ok, "does not exist yet") {
+	if fs := m.disk(t.Context()); !has(fs, "disk", problems.Ok, "does not exist yet") {
 		t.Errorf("%+v", fs)
 	}
 	m.StateDir = t.TempDir()
@@ -140,10 +142,10 @@ func TestStateDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if fs := m.damagedFiles(); !has(fs, "state", Warning, "tasks.db.damaged") {
+	if fs := m.damagedFiles(); !has(fs, "state", problems.Warning, "tasks.db.damaged") {
 		t.Errorf("%+v", fs)
 	}
-	isLatency := func(f Finding) bool { return f.Check == "disk latency" && strings.Contains(f.Says, "4 KiB") }
+	isLatency := func(f problems.Finding) bool { return f.Check == "disk latency" && strings.Contains(f.Says, "4 KiB") }
 	if fs := m.disk(t.Context()); !slices.ContainsFunc(fs, isLatency) {
 		t.Errorf("%+v", fs)
 	}
@@ -161,7 +163,7 @@ func TestStateDirectory(t *testing.T) {
 
 func TestEngineDisk(t *testing.T) {
 	m := Machine{StateDir: t.TempDir(), EngineHost: "unix:///nowhere"}
-	if fs := m.engineDisk("/proc"); !has(fs, "engine disk", Failure, "0.0 MiB free") { // /proc never has free space
+	if fs := m.engineDisk("/proc"); !has(fs, "engine disk", problems.Failure, "0.0 MiB free") { // /proc never has free space
 		t.Errorf("%+v", fs)
 	}
 	for _, root := range []string{"", m.StateDir, "/none"} {
@@ -176,8 +178,8 @@ func TestEngineDisk(t *testing.T) {
 }
 
 func TestWorstFindingsComeFirst(t *testing.T) {
-	fs := []Finding{Good("a", "1"), Bad("b", "x", "2"), Broken("c", "x", "3"), Bad("d", "x", "4"), Good("e", "5")}
-	Sort(fs)
+	fs := []problems.Finding{problems.Good("a", "1"), problems.Bad("b", "x", "2"), problems.Broken("c", "x", "3"), problems.Bad("d", "x", "4"), problems.Good("e", "5")}
+	problems.Sort(fs)
 	var order string
 	for _, f := range fs {
 		order += f.Check
@@ -185,14 +187,14 @@ func TestWorstFindingsComeFirst(t *testing.T) {
 	if order != "cbdae" {
 		t.Error(order)
 	}
-	if Worst(nil, fs[3:]) != Ok || Worst(fs[1:2], fs[3:]) != Warning || Worst(fs[3:], fs) != Failure {
+	if problems.Worst(nil, fs[3:]) != problems.Ok || problems.Worst(fs[1:2], fs[3:]) != problems.Warning || problems.Worst(fs[3:], fs) != problems.Failure {
 		t.Error("worst")
 	}
 }
 
 func TestSlowEngineIsNotStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		examine := func(takes time.Duration) []Finding {
+		examine := func(takes time.Duration) []problems.Finding {
 			info := func(ctx context.Context) (system.Info, error) {
 				select {
 				case <-time.After(takes):
@@ -203,10 +205,10 @@ func TestSlowEngineIsNotStopped(t *testing.T) {
 			dir := t.TempDir()
 			return Machine{StateDir: dir + "/none", EngineHost: "unix://" + dir + "/none", Engine: info}.Examine(t.Context())
 		}
-		if fs := examine(12 * time.Second); Worst(fs) != Ok {
+		if fs := examine(12 * time.Second); problems.Worst(fs) != problems.Ok {
 			t.Errorf("a slow engine: %+v", fs)
 		}
-		if fs := examine(time.Hour); !has(fs, "engine", Failure, "timed out after 20s (load average") ||
+		if fs := examine(time.Hour); !has(fs, "engine", problems.Failure, "timed out after 20s (load average") ||
 			strings.Contains(fmt.Sprint(fs), "systemctl start") {
 			t.Errorf("an engine that hangs: %+v", fs)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 // raisedNeighborLimit is the lowest gc_thresh3 on a node with overlay networks.
@@ -20,7 +21,7 @@ type neighborTable struct {
 }
 
 // neighbors checks the neighbor tables. Only the initial network namespace shows them in proc.
-func neighbors(proc fs.FS) (out []Finding) {
+func neighbors(proc fs.FS) (out []problems.Finding) {
 	for _, table := range []struct{ family, file string }{{"IPv4", "arp_cache"}, {"IPv6", "ndisc_cache"}} {
 		stat, statErr := fs.ReadFile(proc, "net/stat/"+table.file)
 		limit, limitErr := fs.ReadFile(proc, "sys/net/"+strings.ToLower(table.family)+"/neigh/default/gc_thresh3")
@@ -54,7 +55,7 @@ func statColumn(text, name string) (values []int) {
 
 // finding evaluates the table. The kernel counts overflows since boot, so they are a warning only while a cause
 // remains.
-func (t neighborTable) finding() Finding {
+func (t neighborTable) finding() problems.Finding {
 	const check = "neighbor table"
 	says := fmt.Sprintf("the %s neighbor table has %d of at most %d entries", t.family, t.entries, t.limit)
 	if t.overflows > 0 {
@@ -66,11 +67,11 @@ func (t neighborTable) finding() Finding {
 	stillTooSmall := t.overflows > 0 && t.limit < raisedNeighborLimit
 	switch {
 	case nearlyFull || stillTooSmall:
-		return Bad(check, "Run "+raise, "%s; connections stall while it is full", says)
+		return problems.Bad(check, "Run "+raise, "%s; connections stall while it is full", says)
 	case t.overflows > 0:
-		f := Note(check, "%s, possibly before its limit was raised", says)
+		f := problems.Note(check, "%s, possibly before its limit was raised", says)
 		f.Cure = "Only if the number of overflows still grows, run " + raise
 		return f
 	}
-	return Good(check, "%s", says)
+	return problems.Good(check, "%s", says)
 }

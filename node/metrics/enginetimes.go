@@ -10,15 +10,15 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/system"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // Engine wraps a Docker Engine client to record the latency and errors of its requests as Prometheus metrics. Streams
 // and image pulls are not recorded.
-func (m *Metrics) Engine(e docker.Engine) docker.Engine { return timedEngine{e, m} }
+func (m *Metrics) Engine(e engineclient.Engine) engineclient.Engine { return timedEngine{e, m} }
 
 type timedEngine struct {
-	docker.Engine
+	engineclient.Engine
 	m *Metrics
 }
 
@@ -33,7 +33,7 @@ func (e timedEngine) done(operation string, began time.Time, err error) {
 // reason returns the class of an engine's error.
 func reason(err error) string {
 	switch {
-	case errors.Is(err, docker.ErrUnavailable):
+	case errors.Is(err, engineclient.ErrUnavailable):
 		return "unavailable"
 	case errors.Is(err, context.DeadlineExceeded):
 		return "timeout"
@@ -57,7 +57,7 @@ func (e timedEngine) Image(ctx context.Context, ref string) (id string, err erro
 	return e.Engine.Image(ctx, ref)
 }
 
-func (e timedEngine) Create(ctx context.Context, c *docker.Container) (id string, err error) {
+func (e timedEngine) Create(ctx context.Context, c *engineclient.Container) (id string, err error) {
 	defer func(t time.Time) { e.done("container_create", t, err) }(time.Now())
 	return e.Engine.Create(ctx, c)
 }

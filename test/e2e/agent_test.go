@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // Stopping, killing and starting miniswarm restarts no container, fails no request and drops no connection.
@@ -257,7 +257,7 @@ func (c *testCluster) engineStarted(t *testing.T, host string) time.Time {
 	if err != nil {
 		t.Fatal(err)
 	}
-	engine, err := docker.Open("unix://" + h.EngineSocket)
+	engine, err := engineclient.Open("unix://" + h.EngineSocket)
 	if err != nil {
 		t.Fatal(err)
 	}

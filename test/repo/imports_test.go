@@ -21,10 +21,12 @@ import (
 
 const module = "github.com/miniswarm/miniswarm/"
 
+func isOurs(o types.Object) bool { return o.Pkg() != nil && strings.HasPrefix(o.Pkg().Path(), module) }
+
 // order lists the top-level folders and the subsystems from the bottom to the top, as docs/architecture.md does. Each
 // imports only from itself and from those before it.
 var order = []string{
-	"cluster", "internal/base", "trouble",
+	"cluster", "internal/base",
 	"internal/network", "internal/settings", "internal/api", "internal/stream", "internal/engine",
 	"scheduler", "ingress",
 	"internal/metrics", "internal/service", "internal/volume", "internal/image", "internal/rollout", "internal/https",

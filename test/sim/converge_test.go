@@ -9,8 +9,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 const (
@@ -196,7 +196,7 @@ func (w *world) difference() string {
 	}
 	for _, h := range w.hosts {
 		for _, c := range h.running() {
-			t := snap.Task(c.Labels[docker.LabelTaskID])
+			t := snap.Task(c.Labels[engineclient.LabelTaskID])
 			if t == nil || !t.Wanted() {
 				return fmt.Sprintf("%s runs %s, which is not wanted", h, c.Name)
 			}
@@ -253,7 +253,7 @@ func (w *world) hostOf(nodeID string) *host {
 
 func (h *host) runs(taskID string) bool {
 	for _, c := range h.running() {
-		if c.Labels[docker.LabelTaskID] == taskID {
+		if c.Labels[engineclient.LabelTaskID] == taskID {
 			return true
 		}
 	}
@@ -300,9 +300,9 @@ func (w *world) checkContainers() {
 			switch {
 			case c.Name == foreignContainer:
 				untouched = true
-			case c.Labels[docker.LabelTaskID] == "":
+			case c.Labels[engineclient.LabelTaskID] == "":
 				w.violation("I10: %s has container %s without a task id", h, c.Name)
-			case snap.Task(c.Labels[docker.LabelTaskID]) == nil && c.Running:
+			case snap.Task(c.Labels[engineclient.LabelTaskID]) == nil && c.Running:
 				w.violation("I10: %s runs container %s, whose task is gone", h, c.Name)
 			}
 		}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -125,7 +125,7 @@ func (c *invariants) checkSlots() {
 			continue
 		}
 		for _, i := range h.running() {
-			t := c.taskLocked(i.Labels[docker.LabelTaskID])
+			t := c.taskLocked(i.Labels[engineclient.LabelTaskID])
 			if t == nil {
 				if i.Started.Before(time.Now().Add(-time.Second)) {
 					c.w.violation("I10: %s runs container %s of a task that no manager knows", h, i.Name)
@@ -180,7 +180,7 @@ func (c *invariants) checkEndpoints() {
 		running := map[string]bool{}
 		for _, h := range c.w.hosts {
 			for _, i := range h.running() {
-				running[i.Labels[docker.LabelTaskID]] = true
+				running[i.Labels[engineclient.LabelTaskID]] = true
 			}
 		}
 		for _, h := range c.w.hosts {

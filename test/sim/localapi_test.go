@@ -10,6 +10,12 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/image/imagestore"
+	"github.com/miniswarm/miniswarm/internal/job/oneoff"
+	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/metrics/usage"
+	"github.com/miniswarm/miniswarm/internal/transfer/volumetransfer"
 	"github.com/miniswarm/miniswarm/manager/engineapi"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -23,11 +29,11 @@ type localAPI struct {
 func (l localAPI) Info() swarm.Info {
 	return swarm.Info{NodeID: l.p.h.id(), LocalNodeState: swarm.LocalNodeStateActive, ControlAvailable: true}
 }
-func (l localAPI) Control() (engineapi.Control, error) { return controlAPI{p: l.p}, nil }
+func (l localAPI) Control() (engineapi.Manager, error) { return controlAPI{p: l.p}, nil }
 
-// controlAPI implements the part of engineapi.Control that the clients of a simulation use.
+// controlAPI implements the part of engineapi.Manager that the clients of a simulation use.
 type controlAPI struct {
-	engineapi.Control
+	engineapi.Manager
 	p *managerProcess
 }
 
@@ -81,3 +87,12 @@ func (c controlAPI) Reachability(nodeID string) swarm.Reachability {
 	return c.p.manager.Reachability(nodeID)
 }
 func (c controlAPI) RollCall(ctx context.Context) error { return c.p.store.RollCall(ctx) }
+
+func (controlAPI) Carrier() *volumetransfer.Carrier                         { return nil }
+func (controlAPI) OneOffs() *oneoff.Holders                                 { return nil }
+func (controlAPI) Images() *imagestore.Store                                { return nil }
+func (controlAPI) Unchecked(string) bool                                    { return false }
+func (controlAPI) Usage(func(*usage.History)) bool                          { return false }
+func (controlAPI) Autoscaling(string) (autoscale.Decision, bool)            { return autoscale.Decision{}, false }
+func (controlAPI) CheckProxies(context.Context) (_, _ []api.ServiceWarning) { return nil, nil }
+func (controlAPI) FailingDomains(context.Context) []string                  { return nil }

@@ -116,7 +116,7 @@ func (p *process) open(peers []protocol.Member) (*managerProcess, error) {
 	h.w.mu.Unlock()
 	g.raftID = g.store.Status().RaftID
 	h.raftID.Store(g.raftID)
-	if g.api, err = engineapi.New(engineapi.Config{Local: localAPI{p: g}, Engine: "unix:///nowhere", Logger: log,
+	if g.api, err = engineapi.NewServer(engineapi.Config{Local: localAPI{p: g}, Engine: "unix:///nowhere", Logger: log,
 		Version: "sim", Elections: g.store}); err != nil {
 		return nil, err
 	}

@@ -3,8 +3,8 @@ package sim
 import (
 	"sync/atomic"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // Several faults may affect one host at the same time. They are counted, so that the end of one fault does not end
@@ -70,7 +70,7 @@ func (h *host) hangEngine() (release func()) {
 func (h *host) running() []fake.Instance {
 	var out []fake.Instance
 	for _, c := range h.engine.Instances() {
-		if c.Running && c.Labels[docker.LabelTaskID] != "" {
+		if c.Running && c.Labels[engineclient.LabelTaskID] != "" {
 			out = append(out, c)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
@@ -78,7 +78,7 @@ func (h *host) wipe(ctx context.Context) {
 	for left := true; left && ctx.Err() == nil; _ = pause(ctx, 100*time.Millisecond) {
 		left = false
 		for _, c := range h.engine.Instances() {
-			if c.Labels[docker.LabelTaskID] != "" {
+			if c.Labels[engineclient.LabelTaskID] != "" {
 				_ = h.engine.Remove(ctx, c.ID)
 				left = true // check again until it is gone
 			}

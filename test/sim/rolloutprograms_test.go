@@ -19,7 +19,7 @@ import (
 	"github.com/docker/docker/api/types/volume"
 
 	"github.com/miniswarm/miniswarm/agent"
-	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
 )
@@ -320,7 +320,7 @@ func (noVolumes) VolumeEvents(ctx context.Context, opened, _ func()) error {
 
 // programEngine starts a program with each container.
 type programEngine struct {
-	docker.Engine
+	engineclient.Engine
 	h *host
 }
 
@@ -332,7 +332,7 @@ func (e programEngine) Start(ctx context.Context, ref string) error {
 	if err != nil {
 		return err
 	}
-	p, name := e.h.w.programs, strings.Split(have.Config.Labels[docker.LabelTaskName], ".")
+	p, name := e.h.w.programs, strings.Split(have.Config.Labels[engineclient.LabelTaskName], ".")
 	r := &replica{all: p, h: e.h, id: have.ID, pid: have.State.Pid, image: have.Config.Image, started: time.Now(),
 		service: strings.TrimPrefix(name[0], inStack("")), slot: name[1]}
 	if r.stopped, err = e.h.engine.Stopped(ref); err != nil {

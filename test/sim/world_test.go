@@ -20,10 +20,10 @@ import (
 	"github.com/anishathalye/porcupine"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -248,7 +248,7 @@ func (w *world) addHosts(workers int) error {
 		}
 		h.engine.SetImage(failingImage, fake.Program{Exits: 500 * time.Millisecond, ExitCode: 1})
 		h.engine.SetImage(completingImage, fake.Program{Exits: time.Second})
-		other := &docker.Container{Name: foreignContainer}
+		other := &engineclient.Container{Name: foreignContainer}
 		other.Config.Image = "app:1"
 		id, err := h.engine.Create(context.Background(), other)
 		if err != nil {
@@ -443,7 +443,7 @@ func (w *world) api(ctx context.Context, h *host, method, path string, body any)
 }
 
 // engine returns the engine that a host's agent uses.
-func (w *world) engine(h *host) docker.Engine {
+func (w *world) engine(h *host) engineclient.Engine {
 	if w.bugs.earlyStop {
 		return &earlyStopEngine{checkedEngine: checkedEngine{h.engine, w}, stopping: map[string]bool{}}
 	}

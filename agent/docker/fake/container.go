@@ -22,13 +22,13 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 	"github.com/docker/go-connections/nat"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // instance is one container.
 type instance struct {
 	id      string
-	want    docker.Container
+	want    engineclient.Container
 	program Program
 	state   container.State
 	stopped chan struct{} // closed when it has stopped
@@ -41,8 +41,8 @@ type instance struct {
 	concealed error
 }
 
-// Create implements docker.Engine.
-func (e *Engine) Create(ctx context.Context, want *docker.Container) (string, error) {
+// Create implements engineclient.Engine.
+func (e *Engine) Create(ctx context.Context, want *engineclient.Container) (string, error) {
 	if err := e.enter(ctx); err != nil {
 		return "", err
 	}
@@ -72,7 +72,7 @@ func (e *Engine) Create(ctx context.Context, want *docker.Container) (string, er
 	return c.id, nil
 }
 
-// Start implements docker.Engine.
+// Start implements engineclient.Engine.
 func (e *Engine) Start(ctx context.Context, id string) error {
 	if err := e.enter(ctx); err != nil {
 		return err
@@ -129,7 +129,7 @@ func (e *Engine) Start(ctx context.Context, id string) error {
 
 // boundFiles returns the contents of the files that are mounted into a container, by target. As with a real engine,
 // they must exist when the container is created and when it is started.
-func boundFiles(want *docker.Container) (map[string]string, error) {
+func boundFiles(want *engineclient.Container) (map[string]string, error) {
 	files := map[string]string{}
 	for _, m := range want.Host.Mounts {
 		if m.Type != mount.TypeBind {
@@ -189,7 +189,7 @@ func (e *Engine) endLocked(c *instance, code int, tell bool) {
 	}
 }
 
-// Inspect implements docker.Engine.
+// Inspect implements engineclient.Engine.
 func (e *Engine) Inspect(ctx context.Context, id string) (container.InspectResponse, error) {
 	if err := e.enter(ctx); err != nil {
 		return container.InspectResponse{}, err
@@ -239,7 +239,7 @@ func (c *instance) mounts() (all []container.MountPoint) {
 	return all
 }
 
-// Stop implements docker.Engine.
+// Stop implements engineclient.Engine.
 func (e *Engine) Stop(ctx context.Context, id string, grace *time.Duration) error {
 	if err := e.enter(ctx); err != nil {
 		return err
@@ -265,7 +265,7 @@ func (e *Engine) Stop(ctx context.Context, id string, grace *time.Duration) erro
 	case <-stopped:
 		return nil
 	case <-gone:
-		return fmt.Errorf("stop: %w", docker.ErrUnavailable)
+		return fmt.Errorf("stop: %w", engineclient.ErrUnavailable)
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-time.After(wait):
@@ -274,7 +274,7 @@ func (e *Engine) Stop(ctx context.Context, id string, grace *time.Duration) erro
 	return nil
 }
 
-// Remove implements docker.Engine.
+// Remove implements engineclient.Engine.
 func (e *Engine) Remove(ctx context.Context, id string) error {
 	if err := e.enter(ctx); err != nil {
 		return err
@@ -292,7 +292,7 @@ func (e *Engine) Remove(ctx context.Context, id string) error {
 	return nil
 }
 
-// Logs implements docker.Engine. The log ends when the container does.
+// Logs implements engineclient.Engine. The log ends when the container does.
 func (e *Engine) Logs(ctx context.Context, id string, o container.LogsOptions) (io.ReadCloser, error) {
 	if err := e.enter(ctx); err != nil {
 		return nil, err

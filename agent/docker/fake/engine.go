@@ -20,7 +20,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 // Program is the behaviour of an image's containers.
@@ -89,7 +89,7 @@ type listener struct {
 	gone         chan struct{}
 }
 
-var _ docker.Engine = (*Engine)(nil)
+var _ engineclient.Engine = (*Engine)(nil)
 
 // New returns an engine without images, on a machine with two CPUs and 2 GiB of memory.
 func New() *Engine {
@@ -235,7 +235,7 @@ func (e *Engine) enter(ctx context.Context) error {
 	}
 	if e.down {
 		e.mu.Unlock()
-		return fmt.Errorf("%w: connection refused", docker.ErrUnavailable)
+		return fmt.Errorf("%w: connection refused", engineclient.ErrUnavailable)
 	}
 	if err := ctx.Err(); err != nil {
 		e.mu.Unlock()
@@ -244,7 +244,7 @@ func (e *Engine) enter(ctx context.Context) error {
 	return nil
 }
 
-// Info implements docker.Engine.
+// Info implements engineclient.Engine.
 func (e *Engine) Info(ctx context.Context) (system.Info, error) {
 	if err := e.enter(ctx); err != nil {
 		return system.Info{}, err
@@ -253,14 +253,14 @@ func (e *Engine) Info(ctx context.Context) (system.Info, error) {
 	return e.info, nil
 }
 
-// Alive implements docker.Engine.
+// Alive implements engineclient.Engine.
 func (e *Engine) Alive(context.Context) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return !e.down && !e.stopping
 }
 
-// Image implements docker.Engine.
+// Image implements engineclient.Engine.
 func (e *Engine) Image(ctx context.Context, ref string) (string, error) {
 	if err := e.enter(ctx); err != nil {
 		return "", err
@@ -274,7 +274,7 @@ func (e *Engine) Image(ctx context.Context, ref string) (string, error) {
 	return id, nil
 }
 
-// Pull implements docker.Engine.
+// Pull implements engineclient.Engine.
 func (e *Engine) Pull(ctx context.Context, ref, _ string, responded func()) error {
 	if err := e.enter(ctx); err != nil {
 		return err
@@ -297,7 +297,7 @@ func (e *Engine) Pull(ctx context.Context, ref, _ string, responded func()) erro
 	select {
 	case <-done:
 	case <-gone:
-		return fmt.Errorf("pull %s: %w", ref, docker.ErrUnavailable)
+		return fmt.Errorf("pull %s: %w", ref, engineclient.ErrUnavailable)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -307,7 +307,7 @@ func (e *Engine) Pull(ctx context.Context, ref, _ string, responded func()) erro
 	return nil
 }
 
-// Events implements docker.Engine.
+// Events implements engineclient.Engine.
 func (e *Engine) Events(ctx context.Context, label, value string, opened func(), each func(events.Message)) error {
 	if err := e.enter(ctx); err != nil {
 		return err
@@ -332,7 +332,7 @@ func (e *Engine) Events(ctx context.Context, label, value string, opened func(),
 		case m := <-l.c:
 			each(m)
 		case <-l.gone:
-			return fmt.Errorf("event stream: %w", docker.ErrUnavailable)
+			return fmt.Errorf("event stream: %w", engineclient.ErrUnavailable)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -363,16 +363,16 @@ func (l *listener) wants(c *instance, action events.Action) bool {
 	return action != events.ActionDisconnect && c.want.Config.Labels[l.label] == l.value
 }
 
-// Endpoints implements docker.Engine.
-func (e *Engine) Endpoints(ctx context.Context) ([]docker.Endpoint, error) {
+// Endpoints implements engineclient.Engine.
+func (e *Engine) Endpoints(ctx context.Context) ([]engineclient.Endpoint, error) {
 	if err := e.enter(ctx); err != nil {
 		return nil, err
 	}
 	defer e.mu.Unlock()
-	var out []docker.Endpoint
+	var out []engineclient.Endpoint
 	for _, c := range e.containers {
 		for _, n := range c.want.Networks {
-			at := docker.Endpoint{ContainerID: c.id, Network: n.Network}
+			at := engineclient.Endpoint{ContainerID: c.id, Network: n.Network}
 			if n.Endpoint.IPAMConfig != nil {
 				at.Address = n.Endpoint.IPAMConfig.IPv4Address
 			}
@@ -382,12 +382,12 @@ func (e *Engine) Endpoints(ctx context.Context) ([]docker.Endpoint, error) {
 	return out, nil
 }
 
-// Departures implements docker.Engine.
+// Departures implements engineclient.Engine.
 func (e *Engine) Departures(ctx context.Context, opened, each func()) error {
 	return e.Events(ctx, "", "", opened, func(events.Message) { each() })
 }
 
-// Disconnect implements docker.Engine.
+// Disconnect implements engineclient.Engine.
 func (e *Engine) Disconnect(ctx context.Context, network, containerID string) error {
 	if err := e.enter(ctx); err != nil {
 		return err
@@ -398,7 +398,7 @@ func (e *Engine) Disconnect(ctx context.Context, network, containerID string) er
 		return nil
 	}
 	c.want.Networks = slices.DeleteFunc(slices.Clone(c.want.Networks),
-		func(n docker.Connection) bool { return n.Network == network })
+		func(n engineclient.Connection) bool { return n.Network == network })
 	if n := e.networkLocked(network); n != nil {
 		delete(n.members, c.id)
 	}
@@ -406,7 +406,7 @@ func (e *Engine) Disconnect(ctx context.Context, network, containerID string) er
 	return nil
 }
 
-// Networks implements docker.Engine.
+// Networks implements engineclient.Engine.
 func (e *Engine) Networks(ctx context.Context, label, value string) ([]network.Inspect, error) {
 	if err := e.enter(ctx); err != nil {
 		return nil, err
@@ -425,7 +425,7 @@ func (e *Engine) Networks(ctx context.Context, label, value string) ([]network.I
 	return out, nil
 }
 
-// CreateNetwork implements docker.Engine.
+// CreateNetwork implements engineclient.Engine.
 func (e *Engine) CreateNetwork(ctx context.Context, name string, o network.CreateOptions) (string, error) {
 	if err := e.enter(ctx); err != nil {
 		return "", err
@@ -451,7 +451,7 @@ func (e *Engine) CreateNetwork(ctx context.Context, name string, o network.Creat
 	return n.ID, nil
 }
 
-// RemoveNetwork implements docker.Engine.
+// RemoveNetwork implements engineclient.Engine.
 func (e *Engine) RemoveNetwork(ctx context.Context, id string) error {
 	if err := e.enter(ctx); err != nil {
 		return err
@@ -496,7 +496,7 @@ func (e *Engine) findLocked(ref string) (*instance, error) {
 	return nil, fmt.Errorf("No such container: %s: %w", ref, cerrdefs.ErrNotFound)
 }
 
-// List implements docker.Engine.
+// List implements engineclient.Engine.
 func (e *Engine) List(ctx context.Context, label, value string) ([]container.Summary, error) {
 	if err := e.enter(ctx); err != nil {
 		return nil, err

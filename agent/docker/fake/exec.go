@@ -31,7 +31,7 @@ type command struct {
 	rows, columns string
 }
 
-// ExecContainer implements docker.Engine.
+// ExecContainer implements engineclient.Engine.
 func (e *Engine) ExecContainer(ctx context.Context, execID string) (string, error) {
 	if err := e.enter(ctx); err != nil {
 		return "", err
@@ -45,7 +45,7 @@ func (e *Engine) ExecContainer(ctx context.Context, execID string) (string, erro
 	return c.container, nil
 }
 
-// Pass implements docker.Engine for the calls that run commands and copy files. A container has only one file: the
+// Pass implements engineclient.Engine for the calls that run commands and copy files. A container has only one file: the
 // last archive that was copied into it.
 func (e *Engine) Pass(w http.ResponseWriter, r *http.Request) {
 	path := r.URL.Path

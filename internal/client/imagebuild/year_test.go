@@ -18,10 +18,10 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/image/imageclean"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
@@ -88,8 +88,8 @@ type year struct {
 
 // yearNode is an engine that removes an image with its last name, and keeps one whose tag has moved on.
 type yearNode struct {
-	docker.Engine
-	docker.ImageStore
+	engineclient.Engine
+	engineclient.ImageStore
 	y       *year
 	id      string
 	cleaner *imageclean.Cleaner
@@ -250,7 +250,7 @@ func (y *year) pass(d time.Duration) {
 	}
 	for task := range y.world.Snapshot().Tasks() {
 		for _, n := range y.nodes {
-			if task.NodeID == n.id && task.Running() && n.tags[docker.EngineName(task.Spec.ContainerSpec.Image)] == "" {
+			if task.NodeID == n.id && task.Running() && n.tags[engineclient.ImageName(task.Spec.ContainerSpec.Image)] == "" {
 				y.must(n.cleaner.Pull(y.t.Context(), task.Spec.ContainerSpec.Image, "", nil))
 			}
 		}
@@ -309,7 +309,7 @@ func (n *yearNode) untag(name string) {
 }
 
 func (n *yearNode) Image(_ context.Context, ref string) (string, error) {
-	if id := n.tags[docker.EngineName(ref)]; id != "" {
+	if id := n.tags[engineclient.ImageName(ref)]; id != "" {
 		return id, nil
 	}
 	return "", cerrdefs.ErrNotFound
@@ -317,7 +317,7 @@ func (n *yearNode) Image(_ context.Context, ref string) (string, error) {
 
 func (n *yearNode) Pull(_ context.Context, ref, _ string, _ func()) error {
 	id, _ := cluster.KeptImage(ref)
-	n.tag(docker.EngineName(ref), id)
+	n.tag(engineclient.ImageName(ref), id)
 	return nil
 }
 
@@ -327,7 +327,7 @@ func (n *yearNode) RemoveName(_ context.Context, name string) error {
 }
 
 // Images counts the containers of stopped tasks too, which stay as long as their tasks.
-func (n *yearNode) Images(context.Context) (images []docker.StoredImage, _ error) {
+func (n *yearNode) Images(context.Context) (images []engineclient.StoredImage, _ error) {
 	n.y.mu.Lock()
 	defer n.y.mu.Unlock()
 	inUse, names := map[string]bool{}, map[string][]string{}
@@ -340,7 +340,7 @@ func (n *yearNode) Images(context.Context) (images []docker.StoredImage, _ error
 		names[id] = append(names[id], tag)
 	}
 	for _, id := range slices.Sorted(maps.Keys(n.images)) {
-		images = append(images, docker.StoredImage{ID: id, Names: names[id], InUse: inUse[id]})
+		images = append(images, engineclient.StoredImage{ID: id, Names: names[id], InUse: inUse[id]})
 	}
 	return images, nil
 }

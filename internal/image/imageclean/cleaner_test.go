@@ -17,8 +17,8 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
@@ -28,13 +28,13 @@ func storedRef(n int) string { return cluster.KeptRef("web:latest", digest(n)) }
 
 // world is an engine, its disk and the managers. Each image takes a tenth of the disk.
 type world struct {
-	docker.Engine
-	docker.ImageStore
+	engineclient.Engine
+	engineclient.ImageStore
 	t   *testing.T
 	dir string
 
 	mu       sync.Mutex // guards all fields below
-	images   []docker.StoredImage
+	images   []engineclient.StoredImage
 	next     string // the id that a pull brings
 	needed   []string
 	asking   func() error // is called during a question to the managers
@@ -100,7 +100,7 @@ func (w *world) Image(_ context.Context, ref string) (id string, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, image := range w.images {
-		if slices.Contains(image.Names, docker.EngineName(ref)) {
+		if slices.Contains(image.Names, engineclient.ImageName(ref)) {
 			return image.ID, nil
 		}
 	}
@@ -110,11 +110,11 @@ func (w *world) Image(_ context.Context, ref string) (id string, err error) {
 func (w *world) Pull(_ context.Context, ref, _ string, _ func()) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	name := docker.EngineName(ref)
+	name := engineclient.ImageName(ref)
 	w.unname(name)
-	i := slices.IndexFunc(w.images, func(image docker.StoredImage) bool { return image.ID == w.next })
+	i := slices.IndexFunc(w.images, func(image engineclient.StoredImage) bool { return image.ID == w.next })
 	if i < 0 {
-		i, w.images = len(w.images), append(w.images, docker.StoredImage{ID: w.next})
+		i, w.images = len(w.images), append(w.images, engineclient.StoredImage{ID: w.next})
 	}
 	w.images[i].Names = append(w.images[i].Names, name)
 	return nil
@@ -130,14 +130,14 @@ func (w *world) RemoveName(_ context.Context, name string) error {
 	w.removing()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.images = slices.DeleteFunc(w.images, func(image docker.StoredImage) bool {
+	w.images = slices.DeleteFunc(w.images, func(image engineclient.StoredImage) bool {
 		return image.ID == name || slices.Equal(image.Names, []string{name})
 	})
 	w.unname(name)
 	return nil
 }
 
-func (w *world) Images(context.Context) (images []docker.StoredImage, err error) {
+func (w *world) Images(context.Context) (images []engineclient.StoredImage, err error) {
 	w.set(func() { images, w.calls = slices.Clone(w.images), w.calls+1 })
 	return images, nil
 }
@@ -188,7 +188,7 @@ func TestImagesFromRegistriesGoWhileTheDiskIsShort(t *testing.T) {
 func TestImagesOfOthersStayOnAFullDisk(t *testing.T) {
 	inWorld(t, func(w *world, c *Cleaner) {
 		w.other = 10
-		w.images = []docker.StoredImage{
+		w.images = []engineclient.StoredImage{
 			{ID: "unnamed"}, {ID: "same", Names: []string{"same:1"}}, {ID: "old", Names: []string{"moved:1"}},
 			{ID: "built", Names: []string{"built:1"}}, {ID: "loaded", Names: []string{"loaded:1"}},
 		}
@@ -232,7 +232,7 @@ func TestSharedImageKeepsTheNameOfARetaggedService(t *testing.T) {
 		}
 		w.run(c)
 		w.expect(2*cleanPeriod, "1")
-		want := []string{docker.EngineName(ref("app:2")), docker.EngineName(ref("other:1"))}
+		want := []string{engineclient.ImageName(ref("app:2")), engineclient.ImageName(ref("other:1"))}
 		if images, _ := w.Images(t.Context()); !slices.Equal(images[0].Names, want) {
 			t.Errorf("the image has the names %q, want %q", images[0].Names, want)
 		}
@@ -316,7 +316,7 @@ func TestWhichNamesAPullExplains(t *testing.T) {
 		{"nginx:1", "mirror.example/nginx@" + digest(1), false},
 		{"nginx:1@" + digest(1), "nginx@" + digest(1), true},
 		{"nginx:1@" + digest(1), "nginx:1", false},
-		{storedRef(1), docker.EngineName(storedRef(1)), true},
+		{storedRef(1), engineclient.ImageName(storedRef(1)), true},
 		{storedRef(1), "web:latest", false},
 	} {
 		if got := (record{Ref: c.ref}).explains(c.name); got != c.want {
@@ -334,7 +334,7 @@ func TestLargeDiskIsNotShortByItsShare(t *testing.T) {
 func TestImageUsedByAClockThatWasAhead(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	records := []record{{Ref: "app:1", ID: "a", Used: now.AddDate(1, 0, 0)}}
-	if got, _ := choose(records, []docker.StoredImage{{ID: "a", Names: []string{"app:1"}}}, now); len(got) != 1 {
+	if got, _ := choose(records, []engineclient.StoredImage{{ID: "a", Names: []string{"app:1"}}}, now); len(got) != 1 {
 		t.Errorf("the candidates are %v", got)
 	}
 }

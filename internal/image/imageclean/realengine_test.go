@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	"github.com/miniswarm/miniswarm/internal/image/imageproxy"
 	"github.com/miniswarm/miniswarm/internal/testkit/fakemanagers"
@@ -48,11 +49,11 @@ func TestRealEngines(t *testing.T) {
 
 func pullAndRemove(t *testing.T, socket string) {
 	ctx, log := t.Context(), slog.New(slog.NewTextHandler(t.Output(), nil))
-	engine, err := docker.Open("unix://" + socket)
+	engine, err := engineclient.Open("unix://" + socket)
 	must(t, err)
 	managers := fakemanagers.Start()
 	defer managers.Close()
-	store, blobs := docker.NewImageStore(engine, nil), managers.Fetcher()
+	store, blobs := engineclient.NewImageStore(engine, nil), managers.Fetcher()
 	cleaner := New(Config{Engine: imageproxy.New(engine, store, blobs, log), Store: store, Needed: blobs.Needed,
 		StateDir: t.TempDir(), Logger: log})
 	pull := func(ref string) error { return docker.NewImages(cleaner).Prefetch(ctx, ref, "", false) }
@@ -72,7 +73,7 @@ func pullAndRemove(t *testing.T, socket string) {
 	if !strings.Contains(strings.Join(managers.Requests(), "\n"), "a "+protocol.PathDamaged) {
 		t.Error("the damage was not reported")
 	}
-	_, err = engine.Create(ctx, &docker.Container{Config: container.Config{Image: docker.EngineName(runs)}})
+	_, err = engine.Create(ctx, &engineclient.Container{Config: container.Config{Image: engineclient.ImageName(runs)}})
 	must(t, err)
 
 	t.Log("only the new layer travels")
@@ -94,16 +95,16 @@ func pullAndRemove(t *testing.T, socket string) {
 	must(t, pull(named))
 
 	t.Log("cleaning leaves what has a container, is needed, or has a user's name")
-	must(t, store.Tag(ctx, docker.EngineName(named), "mine:1"))
+	must(t, store.Tag(ctx, engineclient.ImageName(named), "mine:1"))
 	managers.Need(previous)
 	must(t, cleaner.clean(ctx, func() bool { return true }))
-	expectTags(ctx, t, store, docker.EngineName(runs), docker.EngineName(previous), "mine:1")
+	expectTags(ctx, t, store, engineclient.ImageName(runs), engineclient.ImageName(previous), "mine:1")
 	cleaner.Leave(ctx)
-	expectTags(ctx, t, store, docker.EngineName(runs), "mine:1")
+	expectTags(ctx, t, store, engineclient.ImageName(runs), "mine:1")
 }
 
 // expectTags expects an image for each tag, with no other name than that and its digest.
-func expectTags(ctx context.Context, t *testing.T, store docker.ImageStore, want ...string) {
+func expectTags(ctx context.Context, t *testing.T, store engineclient.ImageStore, want ...string) {
 	t.Helper()
 	images, err := store.Images(ctx)
 	must(t, err)

@@ -14,8 +14,8 @@ import (
 	"github.com/docker/docker/api/types/system"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	fake "github.com/miniswarm/miniswarm/internal/testkit/fakemanagers"
 )
@@ -24,8 +24,8 @@ import (
 
 // puller is an engine whose pulls a test performs.
 type puller struct {
-	docker.Engine
-	docker.ImageStore
+	engineclient.Engine
+	engineclient.ImageStore
 	pull  func(ctx context.Context, ref, auth string) error
 	names []string
 	info  system.Info

@@ -31,10 +31,6 @@ type Dependency struct {
 	Condition Condition
 	// Position is where the file has the dependency, as FILE:LINE: KEY.
 	Position string
-	// Place is the old name of Position.
-	//
-	// Deprecated: use Position.
-	Place string
 }
 
 // resolveDependencies fills in Depends. It returns an error if a service does not exist or can never meet its
@@ -57,7 +53,7 @@ func (s *Stack) resolveDependencies() error {
 				return at.error(text)
 			}
 			position := fmt.Sprintf("%s:%d: %s", at.file, at.line, at.path)
-			s.Depends[name] = append(s.Depends[name], Dependency{target, condition, position, position})
+			s.Depends[name] = append(s.Depends[name], Dependency{target, condition, position})
 		}
 	}
 	_, err := s.Waves()

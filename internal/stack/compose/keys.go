@@ -23,19 +23,10 @@ type Key struct {
 	Support Support
 	// Explanation says what the key means, why it is ignored, or what to use instead.
 	Explanation string
-
-	// Fate is the old name of Support.
-	//
-	// Deprecated: use Support.
-	Fate Support
-	// Words is the old name of Explanation.
-	//
-	// Deprecated: use Explanation.
-	Words string
 }
 
 func newKey(path string, support Support, explanation string) Key {
-	return Key{Path: path, Support: support, Explanation: explanation, Fate: support, Words: explanation}
+	return Key{Path: path, Support: support, Explanation: explanation}
 }
 
 // Explanations that several keys share.

@@ -125,7 +125,6 @@ func Load(opts Options) (*Stack, error) {
 	if err := s.checkDotEnv(); err != nil { // an env_file may have asked for a variable
 		return nil, err
 	}
-	s.Config = s.dockerLayout()
 	slices.SortStableFunc(s.Notes, func(a, b Note) int { return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line) })
 	s.allNotes, s.Notes = s.Notes, summarizeHarmless(s.Notes)
 	return s, nil

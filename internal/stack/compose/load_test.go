@@ -178,8 +178,8 @@ func TestNameOfTheStack(t *testing.T) {
 	} {
 		opts := fileWith(web + "    user: $COMPOSE_PROJECT_NAME\nname: " + c.key)
 		opts.Dir, opts.Name, opts.Environment = "/My Shop", c.argument, map[string]string{projectName: c.variable}
-		if s := mustLoad(t, opts); s.Name != c.name || s.Config.Services[0].User != c.value {
-			t.Errorf("%+v: name %q, variable %q", c, s.Name, s.Config.Services[0].User)
+		if s := mustLoad(t, opts); s.Name != c.name || s.dockerLayout().Services[0].User != c.value {
+			t.Errorf("%+v: name %q, variable %q", c, s.Name, s.dockerLayout().Services[0].User)
 		}
 	}
 }
@@ -213,7 +213,7 @@ func TestAnyTextReadsBack(t *testing.T) {
 		}
 		svc, _ := json.Marshal(map[string]any{"image": "a", "command": texts, "labels": labels})
 		s := mustLoad(t, fileWith("services:\n  web: "+strings.ReplaceAll(string(svc), "$", "$$")))
-		if got := s.Config.Services[0].Command; !slices.Equal(got, texts) {
+		if got := s.dockerLayout().Services[0].Command; !slices.Equal(got, texts) {
 			t.Fatalf("seed %d: read %q, want %q", seed, got, texts)
 		}
 		checkReadsBack(t, s)

@@ -4,7 +4,6 @@ import (
 	"runtime"
 
 	model "github.com/compose-spec/compose-go/v2/types"
-	"github.com/docker/cli/cli/compose/types"
 
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
@@ -12,10 +11,6 @@ import (
 // Stack is a Compose project after [Load] has merged and validated its files. Its unexported fields have the state of
 // loading: variables, the locations of keys, and the merged objects.
 type Stack struct {
-	// Config is the stack in Docker's types, as YAML prints it.
-	//
-	// Deprecated: use Specs.
-	Config *types.Config
 	// Name is Options.Name, or else the value of the top-level key name, or else COMPOSE_PROJECT_NAME, or "".
 	Name string
 	// Project is the name that Docker Compose would choose without a flag.

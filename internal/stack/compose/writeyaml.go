@@ -47,7 +47,7 @@ func (s *Stack) output() *yaml.Node {
 	if s.opts.SkipInterpolation {
 		return s.toNode(s.model)
 	}
-	root := s.toNode(s.Config)
+	root := s.toNode(s.dockerLayout())
 	for _, svc := range entries(get(root, "services")) {
 		conditions := make(map[string]any) // Docker's type has only the names
 		for _, d := range s.Depends[svc.key] {

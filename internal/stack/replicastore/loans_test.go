@@ -8,8 +8,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 var composeLoan = api.VolumeLoan{Volume: "compose", Service: "db", Slot: 1, Target: "/data"}
@@ -17,7 +17,7 @@ var composeLoan = api.VolumeLoan{Volume: "compose", Service: "db", Slot: 1, Targ
 // newLender returns a node with the container "compose", whose volume of that name is promised to the replica.
 func newLender(t *testing.T) *node {
 	n := newNode(t, "/data")
-	_, _ = n.Create(t.Context(), &docker.Container{
+	_, _ = n.Create(t.Context(), &engineclient.Container{
 		Name: "compose", Host: container.HostConfig{Mounts: []mount.Mount{{Type: mount.TypeVolume, Target: "/data"}}},
 	})
 	n.write(n.dirOf("compose"), "rows=1")

@@ -22,8 +22,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	"golang.org/x/sys/unix"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
@@ -115,7 +115,7 @@ func (n *node) DeleteVolume(_ context.Context, name string) error {
 	return os.RemoveAll(filepath.Dir(n.dirOf(name)))
 }
 
-func (n *node) Create(_ context.Context, c *docker.Container) (string, error) {
+func (n *node) Create(_ context.Context, c *engineclient.Container) (string, error) {
 	id := cmp.Or(c.Name, rand.Text())
 	have := container.InspectResponse{Config: &c.Config, ContainerJSONBase: &container.ContainerJSONBase{
 		ID: id, Image: c.Config.Image, HostConfig: &c.Host, State: &container.State{Status: container.StateCreated},
@@ -155,7 +155,7 @@ func (n *node) AllContainers(context.Context) (all []container.Summary, _ error)
 }
 
 // assign adds a task whose image or upload has these files, and returns the container of its spec.
-func (n *node) assign(id, files string) (*cluster.Task, *docker.Container) {
+func (n *node) assign(id, files string) (*cluster.Task, *engineclient.Container) {
 	seed := digest.FromString(files).String()
 	n.seeds[seed] = files
 	mounts := []mount.Mount{{Type: mount.TypeVolume, Target: n.target}}
@@ -167,8 +167,8 @@ func (n *node) assign(id, files string) (*cluster.Task, *docker.Container) {
 	t.Labels = n.labels
 	t.Spec.ContainerSpec = &swarm.ContainerSpec{Mounts: mounts}
 	n.tasks = append(n.tasks, Task{Task: t, State: swarm.TaskStateStarting, Kept: true})
-	labels := map[string]string{docker.LabelTaskID: id, docker.LabelServiceID: "db"}
-	return t, &docker.Container{
+	labels := map[string]string{engineclient.LabelTaskID: id, engineclient.LabelServiceID: "db"}
+	return t, &engineclient.Container{
 		Name: t.FullName(), Config: container.Config{Image: seed, Labels: labels},
 		Host: container.HostConfig{Mounts: mounts},
 	}

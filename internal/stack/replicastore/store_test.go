@@ -13,7 +13,7 @@ import (
 	"github.com/docker/docker/api/types/volume"
 	"golang.org/x/sys/unix"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
 func TestWhatTheNextTaskGets(t *testing.T) {
@@ -230,7 +230,7 @@ func TestNoSecondWriter(t *testing.T) {
 
 func TestOnlyALastingErrorMakesAContainerAbsent(t *testing.T) {
 	for cause, isTemporary := range map[error]bool{
-		docker.ErrUnavailable: true, context.DeadlineExceeded: true, errors.New("the container is damaged"): false,
+		engineclient.ErrUnavailable: true, context.DeadlineExceeded: true, errors.New("the container is damaged"): false,
 	} {
 		n := newNode(t, "/data")
 		n.start("a", "")

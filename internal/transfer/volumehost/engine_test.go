@@ -18,7 +18,7 @@ import (
 	"github.com/docker/docker/api/types/system"
 	volumes "github.com/docker/docker/api/types/volume"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/testkit/enginemock"
 )
 
@@ -112,7 +112,7 @@ func newFakeEngine(t *testing.T) *fakeEngine {
 		for _, id := range slices.Sorted(maps.Keys(e.containers)) {
 			c := e.containers[id]
 			all = append(all, container.Summary{ID: id, State: c.state.Status, Mounts: []container.MountPoint{c.mount},
-				Labels: map[string]string{docker.LabelTaskID: c.task}})
+				Labels: map[string]string{engineclient.LabelTaskID: c.task}})
 		}
 		return 200, all
 	})

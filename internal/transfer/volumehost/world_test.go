@@ -13,8 +13,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 )
@@ -71,10 +71,10 @@ func newTestNode(t *testing.T) *testNode {
 	return n
 }
 
-func openEngine(t *testing.T, address string) docker.CopyEngine {
-	adapter, err := docker.Open(address)
+func openEngine(t *testing.T, address string) engineclient.CopyEngine {
+	adapter, err := engineclient.Open(address)
 	must(t, err)
-	return docker.CopyEngine{Adapter: adapter}
+	return engineclient.CopyEngine{Adapter: adapter}
 }
 
 // restart starts a new daemon.

@@ -21,7 +21,7 @@ import (
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/api/types/volume"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
 	"github.com/miniswarm/miniswarm/internal/testkit/pipenet"
 )
@@ -105,7 +105,7 @@ func (e *diskEngine) newID() string {
 const anonymousPrefix = "anonymous-"
 
 // Create fills an anonymous volume with a file that differs between images.
-func (e *diskEngine) Create(ctx context.Context, c *docker.Container) (string, error) {
+func (e *diskEngine) Create(ctx context.Context, c *engineclient.Container) (string, error) {
 	id := cmp.Or(c.Name, e.newID())
 	have := container.InspectResponse{Config: &c.Config, ContainerJSONBase: &container.ContainerJSONBase{
 		ID: id, Name: id, Image: c.Config.Image, HostConfig: &c.Host,
@@ -231,17 +231,17 @@ func (e *diskEngine) api() http.Handler {
 
 // connect returns the real client of the engine. Virtual time stands still while a socket is open, so this redirects
 // the client's private transport to connections in memory.
-func (e *diskEngine) connect(ctx context.Context) (docker.CopyEngine, error) {
-	adapter, err := docker.Open("unix://" + filepath.Join(e.root, "s"))
+func (e *diskEngine) connect(ctx context.Context) (engineclient.CopyEngine, error) {
+	adapter, err := engineclient.Open("unix://" + filepath.Join(e.root, "s"))
 	if err != nil {
-		return docker.CopyEngine{}, err
+		return engineclient.CopyEngine{}, err
 	}
 	field := reflect.ValueOf(adapter).Elem().FieldByName("transport")
 	if !field.IsValid() || field.Type() != reflect.TypeFor[*http.Transport]() {
-		return docker.CopyEngine{}, errors.New("the layout of docker.Adapter has changed")
+		return engineclient.CopyEngine{}, errors.New("the layout of engineclient.Adapter has changed")
 	}
 	(*http.Transport)(field.UnsafePointer()).DialContext = serveInMemory(ctx, e.api()).Dial
-	return docker.CopyEngine{Adapter: adapter}, nil
+	return engineclient.CopyEngine{Adapter: adapter}, nil
 }
 
 // serveInMemory serves until ctx ends.

@@ -18,9 +18,9 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
 	"github.com/miniswarm/miniswarm/internal/testkit/pipenet"
@@ -203,8 +203,8 @@ func (n *dataNode) stateAfter(err error, t replicastore.Task, next swarm.TaskSta
 }
 
 func (n *dataNode) prepare(t *cluster.Task) error {
-	labels := map[string]string{docker.LabelTaskID: t.ID, docker.LabelServiceID: t.ServiceID}
-	want := &docker.Container{
+	labels := map[string]string{engineclient.LabelTaskID: t.ID, engineclient.LabelServiceID: t.ServiceID}
+	want := &engineclient.Container{
 		Name: t.FullName(), Config: container.Config{Image: t.Spec.ContainerSpec.Image, Labels: labels},
 		Host: container.HostConfig{Mounts: t.Spec.ContainerSpec.Mounts},
 	}
@@ -284,7 +284,7 @@ func (n *dataNode) serving() []replicastore.Task {
 
 // dockerRun starts a container of no service. Its volume is anonymous if the name is empty.
 func (n *dataNode) dockerRun(volume string) *program {
-	id, err := n.engine.Create(n.c.ctx, &docker.Container{
+	id, err := n.engine.Create(n.c.ctx, &engineclient.Container{
 		Config: container.Config{Image: firstImage},
 		Host:   container.HostConfig{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: volume, Target: "/data"}}},
 	})

@@ -10,13 +10,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
-	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 // This check of 'miniswarm doctor' simulates the loss of each node. A replica is pinned if a volume, a placement group
-// or a constraint ties it to its node. doctor.Bad is a warning, and doctor.Note is only informational.
+// or a constraint ties it to its node. Bad is a warning, and Note is only informational.
 
 // maxLosses is how many nodes the check of spare capacity names before it ends.
 const maxLosses = 6
@@ -24,7 +23,7 @@ const maxLosses = 6
 // FailoverCapacity finds the nodes whose loss would leave replicas without a node. It says nothing about a cluster of
 // one node, whose owner knows that. Pinned replicas get a note instead of a warning, because their owner has chosen
 // that.
-func FailoverCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
+func FailoverCapacity(snap *cluster.Snapshot, now time.Time) []problems.Finding {
 	const check = "spare capacity"
 	const intended = "; no action is needed unless they must survive that failure"
 	const last = " (other nodes may be affected too)"
@@ -32,14 +31,14 @@ func FailoverCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 	if snap.Len(cluster.KindNode) < 2 {
 		return nil
 	}
-	var warnings, notes []doctor.Finding
+	var warnings, notes []problems.Finding
 	for n, shortages := range scheduler.NodeLosses(snap, now, pinOf(snap)) {
 		switch text := lossText(n, shortages, true); {
 		case text == "":
 		case len(notes) < maxLosses-1:
-			notes = append(notes, doctor.Note(check, "%s%s", text, intended))
+			notes = append(notes, problems.Note(check, "%s%s", text, intended))
 		case len(notes) == maxLosses-1:
-			notes = append(notes, doctor.Note(check, "%s%s%s", text, intended, last))
+			notes = append(notes, problems.Note(check, "%s%s%s", text, intended, last))
 		}
 		text := lossText(n, shortages, false)
 		if text == "" {
@@ -47,13 +46,13 @@ func FailoverCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 		}
 		advice := "1. See why: 'miniswarm simulate --from-cluster --fail " + problems.Reference(snap, n) + "'. " + makeRoom
 		if len(warnings) == maxLosses-1 {
-			warnings = append(warnings, doctor.Bad(check, advice, "%s%s", text, last))
+			warnings = append(warnings, problems.Bad(check, advice, "%s%s", text, last))
 			break
 		}
-		warnings = append(warnings, doctor.Bad(check, advice, "%s", text))
+		warnings = append(warnings, problems.Bad(check, advice, "%s", text))
 	}
 	if len(warnings)+len(notes) == 0 {
-		return []doctor.Finding{doctor.Good(check, "the replicas of any one node would fit on the others")}
+		return []problems.Finding{problems.Good(check, "the replicas of any one node would fit on the others")}
 	}
 	return append(warnings, notes...)
 }

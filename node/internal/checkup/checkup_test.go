@@ -14,17 +14,16 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/manager/identity"
-	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
 var now = time.Unix(1_800_000_000, 0)
 
 // has looks for a finding. A finding that is not ok must come with a hint.
-func has(fs []doctor.Finding, check string, level doctor.Level, says string) bool {
-	return slices.ContainsFunc(fs, func(f doctor.Finding) bool {
+func has(fs []problems.Finding, check string, level problems.Level, says string) bool {
+	return slices.ContainsFunc(fs, func(f problems.Finding) bool {
 		return f.Check == check && f.Level == level && strings.Contains(f.Says, says) &&
-			(level == doctor.Ok) == (f.Cure == "")
+			(level == problems.Ok) == (f.Cure == "")
 	})
 }
 
@@ -54,17 +53,17 @@ func TestQuorum(t *testing.T) {
 	empty := cluster.NewState().Snapshot()
 	for _, c := range []struct {
 		voters, learners, response int
-		level                      doctor.Level
+		level                      problems.Level
 		says                       string
 	}{
-		{1, 0, 1, doctor.Ok, "one manager"},
-		{2, 0, 2, doctor.Warning, "2 of 2 managers are reachable; quorum is 2, with none to spare"},
-		{3, 0, 3, doctor.Ok, "3 of 3 managers are reachable; quorum is 2, with 1 to spare"},
-		{3, 0, 2, doctor.Failure, "2 of 3 managers are reachable; quorum is 2, with none to spare"},
-		{3, 0, 2, doctor.Failure, "the leader has lost contact with manager n2 (10.0.0.2:2377)"},
-		{5, 0, 4, doctor.Ok, "4 of 5 managers are reachable; quorum is 3, with 1 to spare"},
-		{5, 0, 3, doctor.Failure, "3 of 5 managers are reachable; quorum is 3, with none to spare"},
-		{3, 1, 3, doctor.Warning, "manager 10.0.0.3:2377 is still copying"},
+		{1, 0, 1, problems.Ok, "one manager"},
+		{2, 0, 2, problems.Warning, "2 of 2 managers are reachable; quorum is 2, with none to spare"},
+		{3, 0, 3, problems.Ok, "3 of 3 managers are reachable; quorum is 2, with 1 to spare"},
+		{3, 0, 2, problems.Failure, "2 of 3 managers are reachable; quorum is 2, with none to spare"},
+		{3, 0, 2, problems.Failure, "the leader has lost contact with manager n2 (10.0.0.2:2377)"},
+		{5, 0, 4, problems.Ok, "4 of 5 managers are reachable; quorum is 3, with 1 to spare"},
+		{5, 0, 3, problems.Failure, "3 of 5 managers are reachable; quorum is 3, with none to spare"},
+		{3, 1, 3, problems.Warning, "manager 10.0.0.3:2377 is still copying"},
 	} {
 		st := raftstore.Status{Reachable: map[uint64]bool{}}
 		for i := range c.voters + c.learners {
@@ -88,7 +87,7 @@ func TestOneManagerIsTooFewForThreeNodes(t *testing.T) {
 		Reachable: map[uint64]bool{1: true},
 	}
 	var nodes []cluster.Change
-	for i, level := range []doctor.Level{doctor.Ok, doctor.Ok, doctor.Warning} {
+	for i, level := range []problems.Level{problems.Ok, problems.Ok, problems.Warning} {
 		nodes = append(nodes, cluster.CreateOf(newNode(fmt.Sprint("n", i+1), "", "", "")))
 		fs := Quorum(st, snapshot(t, now, nodes...))
 		if !has(fs, "quorum", level, "while it is down, the cluster cannot be changed") {
@@ -107,11 +106,11 @@ func TestRootRotationWaitsForNodes(t *testing.T) {
 	renewed.Description.TLSInfo = c.TLSInfo
 	snap := snapshot(t, now, cluster.CreateOf(c), cluster.CreateOf(renewed), cluster.CreateOf(down))
 	fs := RootRotation(snap, now.Add(time.Second))
-	if !has(fs, "root rotation", doctor.Ok, "1 node yet to get a new certificate") {
+	if !has(fs, "root rotation", problems.Ok, "1 node yet to get a new certificate") {
 		t.Errorf("after a second: %+v", fs)
 	}
 	fs = RootRotation(snap, now.Add(time.Minute))
-	if !has(fs, "root rotation", doctor.Warning, "rotation is waiting for vm2 (down)") || strings.Contains(fs[0].Says,
+	if !has(fs, "root rotation", problems.Warning, "rotation is waiting for vm2 (down)") || strings.Contains(fs[0].Says,
 		"vm1") {
 		t.Errorf("after a minute: %+v", fs)
 	}
@@ -123,21 +122,21 @@ func TestExternalCAs(t *testing.T) {
 		cluster.CreateOf(newNode("n1", "vm1", manager, ready)), cluster.CreateOf(newNode("n2", "vm2", manager, ready)))
 	members := []protocol.Member{{RaftID: 1, NodeID: "n1"}} // the promotion of n2 waits
 	down, up := identity.Probe{URL: "https://a/x", Err: errors.New("refused")}, identity.Probe{URL: "https://b/x"}
-	check := func(probes ...identity.Probe) []doctor.Finding { return ExternalCAs(probes, snap, members) }
+	check := func(probes ...identity.Probe) []problems.Finding { return ExternalCAs(probes, snap, members) }
 	if fs := check(); len(fs) > 0 {
 		t.Errorf("no external CA: %+v", fs)
 	}
-	if fs := check(up); !has(fs, "external CA", doctor.Ok, "https://b/x answers") || len(fs) != 1 {
+	if fs := check(up); !has(fs, "external CA", problems.Ok, "https://b/x answers") || len(fs) != 1 {
 		t.Errorf("one that answers: %+v", fs)
 	}
 	fs := check(down)
-	if !has(fs, "external CA", doctor.Failure, "https://a/x is not responding: refused; no node can join") ||
+	if !has(fs, "external CA", problems.Failure, "https://a/x is not responding: refused; no node can join") ||
 		!strings.Contains(fs[0].Says, "; the promotion of vm2 waits for it") {
 		t.Errorf("one that is down: %+v", fs)
 	}
 	fs = check(down, up)
 	const otherSigns = "https://a/x is not responding: refused; another external CA still signs"
-	if !has(fs, "external CA", doctor.Warning, otherSigns) || len(fs) != 2 {
+	if !has(fs, "external CA", problems.Warning, otherSigns) || len(fs) != 2 {
 		t.Errorf("one of two is down: %+v", fs)
 	}
 }
@@ -151,7 +150,7 @@ func TestAdviceForALostManager(t *testing.T) {
 		"n1":  snapshot(t, now, lost, joinedAgain),
 	} {
 		want := "'miniswarm node demote " + ref + "' and 'miniswarm node rm --force " + ref + "'"
-		for _, fs := range [][]doctor.Finding{Quorum(oneManagerSilent, snap), problems.Nodes(snap)} {
+		for _, fs := range [][]problems.Finding{Quorum(oneManagerSilent, snap), problems.Nodes(snap)} {
 			if !strings.Contains(fs[0].Cure, want) {
 				t.Errorf("%+v, want %s", fs[0], want)
 			}
@@ -168,7 +167,7 @@ func TestAdviceForASilentManagerNamesTheLock(t *testing.T) {
 			cluster.CreateOf(newNode("n1", "", swarm.NodeRoleManager, swarm.NodeStateDown)),
 			cluster.CreateOf(newNode("n4", "", swarm.NodeRoleWorker, swarm.NodeStateDown)))
 		for _, f := range append(Quorum(oneManagerSilent, snap)[:1], problems.Nodes(snap)...) {
-			isManager := f.Level == doctor.Failure && !strings.Contains(f.Says, "n4")
+			isManager := f.Level == problems.Failure && !strings.Contains(f.Says, "n4")
 			if got := strings.Contains(f.Cure, "'miniswarm unlock'"); got != (autolock && isManager) {
 				t.Errorf("autolock %v: %+v", autolock, f)
 			}
@@ -177,13 +176,13 @@ func TestAdviceForASilentManagerNamesTheLock(t *testing.T) {
 }
 
 func TestClock(t *testing.T) {
-	for ahead, level := range map[time.Duration]doctor.Level{
-		0:                       doctor.Ok,
-		1500 * time.Millisecond: doctor.Ok,
-		-3 * time.Second:        doctor.Warning,
-		time.Hour:               doctor.Failure,
+	for ahead, level := range map[time.Duration]problems.Level{
+		0:                       problems.Ok,
+		1500 * time.Millisecond: problems.Ok,
+		-3 * time.Second:        problems.Warning,
+		time.Hour:               problems.Failure,
 	} {
-		if f := Clock("this machine's", ahead); f.Level != level || (level == doctor.Ok) != (f.Cure == "") {
+		if f := Clock("this machine's", ahead); f.Level != level || (level == problems.Ok) != (f.Cure == "") {
 			t.Errorf("%s: %+v", ahead, f)
 		}
 	}
@@ -213,7 +212,7 @@ func TestCounts(t *testing.T) {
 }
 
 func TestUncheckedFirewallIsShownButIsNoWarning(t *testing.T) {
-	if fs := firewalls(nil, errors.New("refused")); !has(fs, "firewall", doctor.Ok, "not checked") || !fs[0].Notable {
+	if fs := firewalls(nil, errors.New("refused")); !has(fs, "firewall", problems.Ok, "not checked") || !fs[0].Notable {
 		t.Errorf("%+v", fs)
 	}
 }
@@ -222,7 +221,7 @@ func TestPeersAreNamed(t *testing.T) {
 	const id1, id2 = "node000000000000000000001", "node000000000000000000002"
 	snap := snapshot(t, now, cluster.CreateOf(newNode(id1, "vm1", "", "")), cluster.CreateOf(newNode(id2, "", "", "")))
 	const says = "do not answer: " + id1 + ", " + id2
-	fs := []doctor.Finding{doctor.Bad(checkPeers, "", says), doctor.Bad("session", "", says)}
+	fs := []problems.Finding{problems.Bad(checkPeers, "", says), problems.Bad("session", "", says)}
 	NamePeers(snap, fs)
 	if fs[0].Says != "do not answer: vm1, "+id2 || fs[1].Says != says {
 		t.Errorf("%+v", fs)

@@ -11,18 +11,18 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/https/certificates"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
-	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
 // These checks of 'miniswarm doctor' cover the domains that services serve over HTTPS: certificates, ports and error
-// rates. doctor.Bad is a warning and doctor.Broken a failure. Says is a message, and Cure its hint. About gives a
+// rates. Bad is a warning and Broken a failure. Says is a message, and Cure its hint. About gives a
 // finding a subject, the stable key by which alerts track a problem.
 
 // Domains finds the domains whose TLS certificate is missing, invalid or about to expire. It reports nothing for a
 // cluster without domains.
-func Domains(snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
+func Domains(snap *cluster.Snapshot, now time.Time) (found []problems.Finding) {
 	const check = "domains"
 	valid := 0
 	for _, d := range certificates.Names(snap, now) {
@@ -31,26 +31,26 @@ func Domains(snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
 		case d.State == api.DomainValid:
 			valid++
 		case d.State == api.DomainPending && d.Says == "":
-			found = append(found, doctor.Note(check, "the certificate for %s is being ordered", d.Name))
+			found = append(found, problems.Note(check, "the certificate for %s is being ordered", d.Name))
 		case d.State == api.DomainPending: // only the leader's own check has failed, which is no reason for an alert
-			found = append(found, doctor.Bad(check, d.Cure, "%s has no certificate yet: %s", d.Name, d.Says))
+			found = append(found, problems.Bad(check, d.Cure, "%s has no certificate yet: %s", d.Name, d.Says))
 		case d.State == api.DomainAtRisk:
-			found = append(found, doctor.Bad(check, d.Cure,
+			found = append(found, problems.Bad(check, d.Cure,
 				"the certificate for %s expires on %s and has not been renewed: %s",
 				d.Name, expires, d.Says).About(subject).At(d.ServiceID))
 		case d.State == api.DomainExpired:
-			found = append(found, doctor.Broken(check, d.Cure, "the certificate for %s expired on %s: %s",
+			found = append(found, problems.Broken(check, d.Cure, "the certificate for %s expired on %s: %s",
 				d.Name, expires,
 				d.Says).About(subject).At(d.ServiceID))
 		case certificates.LacksEmail(d): // a proxy in front may have the certificate
-			found = append(found, doctor.Bad(check, d.Cure, "%s has no certificate: %s", d.Name, d.Says))
+			found = append(found, problems.Bad(check, d.Cure, "%s has no certificate: %s", d.Name, d.Says))
 		default:
-			found = append(found, doctor.Broken(check, d.Cure, "%s has no certificate: %s", d.Name, d.Says).
+			found = append(found, problems.Broken(check, d.Cure, "%s has no certificate: %s", d.Name, d.Says).
 				About(subject).At(d.ServiceID))
 		}
 	}
 	if valid > 0 {
-		found = append(found, doctor.Good(check, "%s with a valid certificate", plural.Count(valid, "name")))
+		found = append(found, problems.Good(check, "%s with a valid certificate", plural.Count(valid, "name")))
 	}
 	return found
 }
@@ -74,9 +74,9 @@ func NodesToAskForPorts(snap *cluster.Snapshot, svc *cluster.Service) []string {
 
 // WrongPorts warns of a service whose replicas do not listen on the ports of its domains, as reported by its nodes.
 // texts has their messages.
-func WrongPorts(name string, texts []string) (found []doctor.Finding) {
+func WrongPorts(name string, texts []string) (found []problems.Finding) {
 	for _, text := range slices.Compact(slices.Sorted(slices.Values(texts))) {
-		found = append(found, doctor.Bad("domains",
+		found = append(found, problems.Bad("domains",
 			fmt.Sprintf("'miniswarm service update --domain-add NAME:PORT %s' changes the port of a domain.", name),
 			"service %s: %s", name, text))
 	}
@@ -95,7 +95,7 @@ const (
 // with too few requests to tell, because a lack of traffic does not mean that a site works again.
 func FailingDomains(
 	h *usage.History, snap *cluster.Snapshot, now time.Time,
-) (found []doctor.Finding, unknown []string) {
+) (found []problems.Finding, unknown []string) {
 	for svc := range snap.Services() {
 		if r := svc.Spec.Mode.Replicated; !cluster.HasDomain(svc.Spec.Labels) ||
 			r != nil && r.Replicas != nil && *r.Replicas == 0 { // its owner has stopped it
@@ -106,7 +106,7 @@ func FailingDomains(
 		case !known:
 			unknown = append(unknown, "requests/"+name)
 		case share >= 0.5:
-			found = append(found, doctor.Broken("domains",
+			found = append(found, problems.Broken("domains",
 				fmt.Sprintf("'miniswarm service logs %s' or 'miniswarm service ps %[1]s' may show why.", name),
 				"service %s: %.0f%% of the requests for its domains have failed in the last %v", name, 100*share,
 				span.Round(10*time.Second)).About("requests/"+name).At(svc.ID))

@@ -7,12 +7,12 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 // hostAddresses tells 'miniswarm doctor' which ports are published on one IP address only, as in 10.0.0.5:80:80. Such a
 // port is closed on a node that lacks the address. own are the addresses of this machine.
-func hostAddresses(ports []plan.PortKey, own []netip.Addr) (out []doctor.Finding) {
+func hostAddresses(ports []plan.PortKey, own []netip.Addr) (out []problems.Finding) {
 	const check = "host addresses"
 	var open, closed []string
 	for _, p := range ports {
@@ -23,11 +23,11 @@ func hostAddresses(ports []plan.PortKey, own []netip.Addr) (out []doctor.Finding
 		}
 	}
 	if len(open) > 0 {
-		out = append(out, doctor.Good(check, "open on their address only: %s", firstPorts(open)))
+		out = append(out, problems.Good(check, "open on their address only: %s", firstPorts(open)))
 	}
 	if len(closed) > 0 {
 		out = append(out,
-			doctor.Note(check, "closed on this node, which does not have the address: %s", firstPorts(closed)))
+			problems.Note(check, "closed on this node, which does not have the address: %s", firstPorts(closed)))
 	}
 	return out
 }

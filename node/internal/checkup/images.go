@@ -9,12 +9,12 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
-	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
 // Managers store pushed images in place of a registry, and each should have a copy of all. An image's Holders are the
-// managers that have one. This check of 'miniswarm doctor' reports a warning as doctor.Bad, a failure as doctor.Broken.
+// managers that have one. This check of 'miniswarm doctor' reports a warning as Bad, a failure as Broken.
 
 const (
 	imagesCheck = "images"
@@ -24,15 +24,15 @@ const (
 
 // Images finds the stored images that some or all managers lack, and those that nothing uses. It says nothing about a
 // cluster that keeps none.
-func Images(snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
+func Images(snap *cluster.Snapshot, now time.Time) (found []problems.Finding) {
 	list := storedimages.List(snap)
 	var lost, few []string
-	reportLost := doctor.Bad
+	reportLost := problems.Bad
 	for _, img := range list {
 		switch title := storedimages.Title(snap.Image(img.ID)); {
 		case len(img.Holders) == 0:
 			if lost = append(lost, title); len(img.Services) > 0 {
-				reportLost = doctor.Broken
+				reportLost = problems.Broken
 			}
 		case len(img.Holders) < img.Managers:
 			few = append(few, title)
@@ -44,17 +44,17 @@ func Images(snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
 			"no manager has a complete copy of %s; only nodes that have run it can start it", someImages(lost)))
 	}
 	if len(few) > 0 {
-		found = append(found, doctor.Bad(imagesCheck,
+		found = append(found, problems.Bad(imagesCheck,
 			"Managers fetch missing images automatically. If this persists, "+
 				"check that all of them are running and have free disk space.",
 			"not every manager has a copy of %s", someImages(few)))
 	}
 	if len(list) > 0 && len(found) == 0 {
-		found = append(found, doctor.Good(imagesCheck, "every manager has %s (%s)",
+		found = append(found, problems.Good(imagesCheck, "every manager has %s (%s)",
 			plural.Count(len(list), "image"), units.BytesSize(float64(storedimages.Size(snap)))))
 	}
 	if unused := storedimages.Unused(snap, now); len(unused) > 0 {
-		found = append(found, doctor.Note(imagesCheck,
+		found = append(found, problems.Note(imagesCheck,
 			"nothing uses %s; 'miniswarm image rm' frees disk space on the managers", someImages(unused)))
 	}
 	return found

@@ -4,16 +4,16 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
 // Labels finds labels that look like settings and have no effect. It returns no finding if there are none.
-func Labels(snap *cluster.Snapshot) []doctor.Finding {
-	var found []doctor.Finding
+func Labels(snap *cluster.Snapshot) []problems.Finding {
+	var found []problems.Finding
 	check := func(owner string, scope settings.Scope, labels map[string]string) {
 		for _, warning := range settings.Warnings(scope, labels) {
-			found = append(found, doctor.Bad("labels", "Correct or remove the label.", "%s: %s", owner, warning))
+			found = append(found, problems.Bad("labels", "Correct or remove the label.", "%s: %s", owner, warning))
 		}
 	}
 	if c := snap.Cluster(); c != nil {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 // This file keeps the output of 'miniswarm doctor' short in a cluster with many services. A finding is one result of a
@@ -14,8 +14,8 @@ import (
 const maxServices = 20
 
 // Shortened truncates the findings about services to maxServices, and keeps all other findings.
-func Shortened(all []doctor.Finding) []doctor.Finding {
-	var services, others []doctor.Finding
+func Shortened(all []problems.Finding) []problems.Finding {
+	var services, others []problems.Finding
 	for _, f := range all {
 		if f.Check == "services" {
 			services = append(services, f)
@@ -27,12 +27,12 @@ func Shortened(all []doctor.Finding) []doctor.Finding {
 }
 
 // limit shortens a long list of findings of one kind.
-func limit(all []doctor.Finding) []doctor.Finding {
+func limit(all []problems.Finding) []problems.Finding {
 	if len(all) <= maxServices {
 		return all
 	}
 	rest := len(all) - maxServices
 	return append(all[:maxServices:maxServices],
-		doctor.Bad(all[0].Check, "See 'miniswarm service ls'.", "and %s, not listed here",
+		problems.Bad(all[0].Check, "See 'miniswarm service ls'.", "and %s, not listed here",
 			plural.Count(rest, "more service")))
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
-	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
 // These checks of 'miniswarm doctor' report exhausted resources and blocked autoscaling, from the leader's recent
@@ -18,10 +17,10 @@ import (
 const saturationPeriod = time.Minute
 
 // Load reports resource shortages. It warns of nodes whose memory is full, or whose CPUs stay saturated.
-func Load(h *usage.History, snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
+func Load(h *usage.History, snap *cluster.Snapshot, now time.Time) (found []problems.Finding) {
 	if p, full := h.FullNodes(snap, now, saturationPeriod); full {
 		f := problems.Shortage(p)
-		found = append(found, doctor.Bad(f.Check, f.Cure, "%s (for at least a minute)", f.Says).About(f.Subject))
+		found = append(found, problems.Bad(f.Check, f.Cure, "%s (for at least a minute)", f.Says).About(f.Subject))
 	}
 	lasting := len(found) > 0
 	for _, p := range h.Problems(snap, now) {
@@ -30,7 +29,7 @@ func Load(h *usage.History, snap *cluster.Snapshot, now time.Time) (found []doct
 		case p.Code == usage.ProblemDisk, p.Code == usage.ProblemNodesFull && lasting: // each node reports its disks
 			continue
 		case p.Code == usage.ProblemNodeMemory:
-			f.Level, f.Notable = doctor.Warning, false
+			f.Level, f.Notable = problems.Warning, false
 		}
 		found = append(found, f)
 	}
@@ -50,21 +49,21 @@ var autoscaleHints = map[autoscale.Code]string{
 }
 
 // Autoscaling says what the autoscaler does with each service that has one.
-func Autoscaling(snap *cluster.Snapshot, decision func(serviceID string) (autoscale.Decision, bool)) []doctor.Finding {
+func Autoscaling(snap *cluster.Snapshot, decision func(serviceID string) (autoscale.Decision, bool)) []problems.Finding {
 	const check = "autoscaling"
-	var hindered, others []doctor.Finding
+	var hindered, others []problems.Finding
 	for s := range snap.Services() {
 		switch d, ok := decision(s.ID); {
 		case !ok:
 		case d.Hindered():
 			hint := strings.ReplaceAll(autoscaleHints[d.Code], "SERVICE", s.Spec.Name)
-			hindered = append(hindered, doctor.Bad(check, hint, "%s %s", s.Spec.Name, d))
+			hindered = append(hindered, problems.Bad(check, hint, "%s %s", s.Spec.Name, d))
 		case len(others) == maxServices:
 		case d.Code == autoscale.NoSamples:
-			others = append(others, doctor.Note(check, "%s %s; nodes with an older miniswarm report no metrics",
+			others = append(others, problems.Note(check, "%s %s; nodes with an older miniswarm report no metrics",
 				s.Spec.Name, d))
 		default:
-			others = append(others, doctor.Good(check, "%s %s", s.Spec.Name, d))
+			others = append(others, problems.Good(check, "%s %s", s.Spec.Name, d))
 		}
 	}
 	return append(limit(hindered), others...)

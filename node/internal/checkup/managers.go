@@ -12,7 +12,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/manager/identity"
-	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
@@ -20,13 +19,13 @@ import (
 const nodesForThree = 3
 
 // Quorum checks how many managers respond, and how many more may fail.
-func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
+func Quorum(st raftstore.Status, snap *cluster.Snapshot) []problems.Finding {
 	const check = "quorum"
-	var out []doctor.Finding
+	var out []problems.Finding
 	voters, responsive := 0, 0
 	for _, m := range st.Members {
 		if m.Learner {
-			out = append(out, doctor.Bad(check,
+			out = append(out, problems.Bad(check,
 				"Wait. If this does not change within minutes, read the log on that manager ("+DaemonLog+").",
 				"manager %s is still copying the cluster's data", m.Addr))
 			continue
@@ -48,38 +47,38 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 		responsive, voters, majority, toSpare)
 	switch nodes := snap.Len(cluster.KindNode); {
 	case voters == 1 && nodes >= nodesForThree:
-		out = append(out, doctor.Bad(check, "Promote two workers: 'miniswarm node promote NODE NODE'.",
+		out = append(out, problems.Bad(check, "Promote two workers: 'miniswarm node promote NODE NODE'.",
 			"%d nodes have only one manager: while it is down, the cluster cannot be changed", nodes))
 	case voters == 1:
-		out = append(out, doctor.Good(check, "one manager: while it is down, the cluster cannot be changed. "+
+		out = append(out, problems.Good(check, "one manager: while it is down, the cluster cannot be changed. "+
 			"'miniswarm token manager' shows how to add two more"))
 	case responsive < voters && spare <= 0:
-		out = append(out, doctor.Broken(check, "Bring the missing managers back first. "+
+		out = append(out, problems.Broken(check, "Bring the missing managers back first. "+
 			"If one more fails, the cluster cannot be changed.", "%s", says))
 	case voters%2 == 0:
-		out = append(out, doctor.Bad(check,
+		out = append(out, problems.Bad(check,
 			"Run 'miniswarm node promote' for a worker, or 'miniswarm node demote' for a manager: "+
 				fmt.Sprintf("use an odd number of managers, as %d tolerate no more failures than %d.",
 					voters, voters-1),
 			"%s", says))
 	default:
-		out = append(out, doctor.Good(check, "%s", says))
+		out = append(out, problems.Good(check, "%s", says))
 	}
 	return out
 }
 
 // ExternalCAs checks whether the external CAs respond, and names the nodes whose promotion waits for them. Everything
 // else continues without them, so nothing else shows the failure.
-func ExternalCAs(probes []identity.Probe, snap *cluster.Snapshot, members []protocol.Member) []doctor.Finding {
+func ExternalCAs(probes []identity.Probe, snap *cluster.Snapshot, members []protocol.Member) []problems.Finding {
 	const check = "external CA"
 	const advice = "Start the CA, and make sure that the managers reach it. " +
 		"If it is lost, see docs/certificates.md, External CA."
-	var out []doctor.Finding
+	var out []problems.Finding
 	responding := 0
 	for _, p := range probes {
 		if p.Err == nil {
 			responding++
-			out = append(out, doctor.Good(check, "%s answers", p.URL))
+			out = append(out, problems.Good(check, "%s answers", p.URL))
 		}
 	}
 	consequence := "another external CA still signs certificates"
@@ -93,10 +92,10 @@ func ExternalCAs(probes []identity.Probe, snap *cluster.Snapshot, members []prot
 		switch {
 		case p.Err == nil:
 		case responding > 0:
-			out = append(out, doctor.Bad(check, advice, "external CA %s is not responding: %v; %s",
+			out = append(out, problems.Bad(check, advice, "external CA %s is not responding: %v; %s",
 				p.URL, p.Err, consequence))
 		default:
-			out = append(out, doctor.Broken(check, advice, "external CA %s is not responding: %v; %s",
+			out = append(out, problems.Broken(check, advice, "external CA %s is not responding: %v; %s",
 				p.URL, p.Err, consequence))
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
-	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -20,7 +19,7 @@ import (
 // of 'miniswarm doctor' warns if the loss of a single node would cost such a store its quorum.
 
 // ReplicatedStores finds the stores that have a majority of their members on one node, although one could move.
-func ReplicatedStores(snap *cluster.Snapshot) (found []doctor.Finding) {
+func ReplicatedStores(snap *cluster.Snapshot) (found []problems.Finding) {
 	available := slices.DeleteFunc(slices.Collect(snap.Nodes()), func(n *cluster.Node) bool {
 		return n.Status.State != swarm.NodeStateReady || n.Spec.Availability != swarm.NodeAvailabilityActive
 	})
@@ -46,14 +45,14 @@ func ReplicatedStores(snap *cluster.Snapshot) (found []doctor.Finding) {
 				names = append(names, s.Spec.Name)
 			}
 			if advice := howToSeparate(snap, together, available, byNode); advice != "" {
-				found = append(found, doctor.Bad("replicated stores", advice,
+				found = append(found, problems.Bad("replicated stores", advice,
 					"%d of the %d members of a replicated store run on %s (%s); if that node fails, the store loses "+
 						"its majority%s", len(together), len(store), nodename.In(snap, node), strings.Join(names, ", "),
 					members.DetectionNote(together[0])))
 			}
 		}
 	}
-	slices.SortFunc(found, func(a, b doctor.Finding) int { return strings.Compare(a.Says, b.Says) })
+	slices.SortFunc(found, func(a, b problems.Finding) int { return strings.Compare(a.Says, b.Says) })
 	return found
 }
 

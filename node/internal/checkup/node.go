@@ -19,7 +19,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/manager/identity"
-	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
 const (
@@ -36,20 +35,20 @@ const (
 const DaemonLog = "'journalctl -u miniswarm', or /var/log/miniswarm.log without systemd"
 
 // Certificates checks the node's certificate and the root certificate. c is nil on a node that has none.
-func Certificates(c *identity.Credentials, now time.Time) []doctor.Finding {
+func Certificates(c *identity.Credentials, now time.Time) []problems.Finding {
 	if c == nil {
 		return nil
 	}
 	return slices.Concat(certificate(c, now), rootCertificate(RootExpiry(c.Root.PEM()), now))
 }
 
-func certificate(c *identity.Credentials, now time.Time) []doctor.Finding {
+func certificate(c *identity.Credentials, now time.Time) []problems.Finding {
 	const check = "certificate"
 	from, until := c.Validity()
 	day := until.UTC().Format(time.DateOnly)
 	switch left := until.Sub(now); {
 	case now.Before(from):
-		return []doctor.Finding{doctor.Broken(check,
+		return []problems.Finding{problems.Broken(check,
 			"If this machine's clock is behind, synchronize it with NTP. Otherwise the node renews the certificate "+
 				"automatically. If this persists, look for the reason in this node's log ("+DaemonLog+").",
 			"this node's certificate is valid only from %s, but this machine's clock says %s",
@@ -61,28 +60,28 @@ func certificate(c *identity.Credentials, now time.Time) []doctor.Finding {
 			advice = "This node is a manager, so it renews its expired certificate automatically. If this persists, " +
 				"look for the reason in this node's log (" + DaemonLog + ")."
 		}
-		return []doctor.Finding{doctor.Broken(check, advice, "this node's certificate expired on %s", day)}
+		return []problems.Finding{problems.Broken(check, advice, "this node's certificate expired on %s", day)}
 	case left < time.Duration(overdueShare*float64(until.Sub(from))):
-		return []doctor.Finding{doctor.Bad(check,
+		return []problems.Finding{problems.Bad(check,
 			"Make sure that this node reaches a manager, then look for the reason in this node's log ("+
 				DaemonLog+").",
 			"this node's certificate was not renewed and expires on %s, in %s", day, formatRoughDuration(left))}
 	}
-	return []doctor.Finding{doctor.Good(check, "valid until %s", day)}
+	return []problems.Finding{problems.Good(check, "valid until %s", day)}
 }
 
-func rootCertificate(expiry, now time.Time) []doctor.Finding {
+func rootCertificate(expiry, now time.Time) []problems.Finding {
 	const check, advice = "root certificate", "Run 'miniswarm ca --rotate' on a manager."
 	day := expiry.UTC().Format(time.DateOnly)
 	switch left := expiry.Sub(now); {
 	case expiry.IsZero():
 		return nil
 	case left <= 0:
-		return []doctor.Finding{doctor.Broken(check, advice, "the cluster's root certificate expired on %s", day)}
+		return []problems.Finding{problems.Broken(check, advice, "the cluster's root certificate expired on %s", day)}
 	case left < rootWarning:
-		return []doctor.Finding{doctor.Bad(check, advice, "the cluster's root certificate expires on %s", day)}
+		return []problems.Finding{problems.Bad(check, advice, "the cluster's root certificate expires on %s", day)}
 	}
-	return []doctor.Finding{doctor.Good(check, "valid until %s", day)}
+	return []problems.Finding{problems.Good(check, "valid until %s", day)}
 }
 
 // RootExpiry returns when the first certificate of a PEM bundle expires, the zero time if the bundle has none.
@@ -104,7 +103,7 @@ const setClocks = "Synchronize the clocks of both machines with NTP (chrony or s
 
 // Clock checks for clock skew: how far a machine's clock is ahead of the leader's. whose names the machine in the
 // message, as in "this machine's".
-func Clock(whose string, ahead time.Duration) doctor.Finding {
+func Clock(whose string, ahead time.Duration) problems.Finding {
 	const check = "clock"
 	direction := "ahead of"
 	if ahead < 0 {
@@ -112,12 +111,12 @@ func Clock(whose string, ahead time.Duration) doctor.Finding {
 	}
 	switch d := ahead.Abs().Round(100 * time.Millisecond); {
 	case d >= clockFailure:
-		return doctor.Broken(check, setClocks+" New certificates may be refused until the clocks agree.",
+		return problems.Broken(check, setClocks+" New certificates may be refused until the clocks agree.",
 			"%s clock is %s %s the leader's", whose, d, direction)
 	case d >= clockWarning:
-		return doctor.Bad(check, setClocks, "%s clock is %s %s the leader's", whose, d, direction)
+		return problems.Bad(check, setClocks, "%s clock is %s %s the leader's", whose, d, direction)
 	}
-	return doctor.Good(check, "within %s of the leader's", clockWarning)
+	return problems.Good(check, "within %s of the leader's", clockWarning)
 }
 
 // ClockOffset returns the smallest offset of this machine's clock from a remote clock that showed the time theirs
@@ -137,9 +136,9 @@ func isSlowResponse(err error) bool {
 
 // invalidCertificate reports a manager whose certificate is not valid by this machine's clock. The manager's own clock
 // is unknown, because the connection failed.
-func invalidCertificate(addr string, e *identity.ClockError) doctor.Finding {
+func invalidCertificate(addr string, e *identity.ClockError) problems.Finding {
 	format := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
-	return doctor.Broken("clock",
+	return problems.Broken("clock",
 		"If this machine's clock is wrong, synchronize it with NTP (chrony or systemd-timesyncd). "+
 			"Otherwise run 'miniswarm doctor' on that manager.",
 		"the certificate of manager %s is valid from %s to %s, but this machine's clock says %s",
@@ -156,29 +155,29 @@ type ManagerResponse struct {
 }
 
 // Managers checks whether the other managers respond, and this machine's clock.
-func Managers(responses []ManagerResponse, untrustedHint string) (out []doctor.Finding) {
+func Managers(responses []ManagerResponse, untrustedHint string) (out []problems.Finding) {
 	if len(responses) == 0 {
 		return nil
 	}
 	const check = checkManagers
 	var reached []string
-	var invalid *doctor.Finding // for one manager only: the cause is usually the same for all
+	var invalid *problems.Finding // for one manager only: the cause is usually the same for all
 	for _, a := range responses {
 		_, noTime := errors.AsType[*time.ParseError](a.Err)
 		switch clockErr, ok := errors.AsType[*identity.ClockError](a.Err); {
 		case ok:
 			invalid = new(invalidCertificate(a.Addr, clockErr))
 		case identity.Untrusted(a.Err):
-			out = append(out, doctor.Broken(check, untrustedHint,
+			out = append(out, problems.Broken(check, untrustedHint,
 				"manager %s does not trust this node's certificate: %v", a.Addr, a.Err))
 		case noTime:
-			out = append(out, doctor.Broken(check, "This is a bug in miniswarm, please report it.",
+			out = append(out, problems.Broken(check, "This is a bug in miniswarm, please report it.",
 				"cannot read the clock of manager %s: %v", a.Addr, a.Err))
 		case isSlowResponse(a.Err):
 			out = append(out, timedcheck.TimedOut(check,
 				"manager %s accepts connections, but a request to it timed out", a.Addr))
 		case a.Err != nil:
-			out = append(out, doctor.Broken(check,
+			out = append(out, problems.Broken(check,
 				fmt.Sprintf("1. "+problems.StartMachine+" 2. Open %s (TCP) between the machines. "+
 					"3. If all managers have new addresses, run 'miniswarm rejoin ADDRESS' here with one of them.",
 					a.Addr),
@@ -196,9 +195,9 @@ func Managers(responses []ManagerResponse, untrustedHint string) (out []doctor.F
 	slices.Sort(reached)
 	switch {
 	case len(reached) == 1:
-		out = append(out, doctor.Good(check, "manager %s is reachable", reached[0]))
+		out = append(out, problems.Good(check, "manager %s is reachable", reached[0]))
 	case len(reached) > 1:
-		out = append(out, doctor.Good(check, "managers %s are reachable", strings.Join(reached, ", ")))
+		out = append(out, problems.Good(check, "managers %s are reachable", strings.Join(reached, ", ")))
 	}
 	return out
 }

@@ -16,14 +16,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/manager/identity"
-	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
 // rotationTime is how long a rotation may take before it is worth a finding.
 const rotationTime = 30 * time.Second
 
 // RootRotation names the nodes that a rotation of the root CA waits for.
-func RootRotation(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
+func RootRotation(snap *cluster.Snapshot, now time.Time) []problems.Finding {
 	const check = "root rotation"
 	c := snap.Cluster()
 	if c == nil || c.Rotation == nil {
@@ -36,15 +35,15 @@ func RootRotation(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 	}
 	slices.Sort(waiting)
 	if len(waiting) == 0 {
-		return []doctor.Finding{doctor.Good(check,
+		return []problems.Finding{problems.Good(check,
 			"in progress: all nodes have renewed their certificates; "+
 				"the leader now completes the rotation automatically")}
 	}
 	if now.Sub(c.UpdatedAt) < rotationTime {
-		return []doctor.Finding{doctor.Good(check,
+		return []problems.Finding{problems.Good(check,
 			"in progress: %s yet to get a new certificate", plural.Count(len(waiting), "node"))}
 	}
-	return []doctor.Finding{doctor.Bad(check,
+	return []problems.Finding{problems.Bad(check,
 		"Start the listed nodes that are down; run 'miniswarm doctor' on the other listed nodes. "+
 			"If one is lost: 'miniswarm node rm --force NODE' "+
 			"(for a manager, 'miniswarm node demote NODE' first).",
@@ -52,7 +51,7 @@ func RootRotation(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 }
 
 // Versions names an upgrade that is half done. mixed has the names of the nodes by version, if they differ.
-func Versions(mixed map[string][]string) []doctor.Finding {
+func Versions(mixed map[string][]string) []problems.Finding {
 	if len(mixed) == 0 {
 		return nil
 	}
@@ -64,13 +63,13 @@ func Versions(mixed map[string][]string) []doctor.Finding {
 		}
 		parts = append(parts, version+" on "+strings.Join(names, ", "))
 	}
-	return []doctor.Finding{doctor.Bad("versions",
+	return []problems.Finding{problems.Bad("versions",
 		"Upgrade the older nodes, or new features may be refused: see docs/upgrading.md.",
 		"an upgrade is incomplete, so the nodes run different versions: %s", strings.Join(parts, "; "))}
 }
 
 // TooOld names the nodes that run a release before the previous one.
-func TooOld(snap *cluster.Snapshot) []doctor.Finding {
+func TooOld(snap *cluster.Snapshot) []problems.Finding {
 	var old []string
 	for n := range snap.Nodes() {
 		if n.TooOld() {
@@ -81,13 +80,13 @@ func TooOld(snap *cluster.Snapshot) []doctor.Finding {
 		return nil
 	}
 	slices.Sort(old)
-	return []doctor.Finding{doctor.Broken("versions", "Upgrade miniswarm there: see docs/upgrading.md.",
+	return []problems.Finding{problems.Broken("versions", "Upgrade miniswarm there: see docs/upgrading.md.",
 		"miniswarm on %s is older than %s: such a node gets no new tasks, and such a manager blocks changes",
 		plural.FirstFew(old, 5), cluster.MinFeatureLevel.MinVersion())}
 }
 
 // Unreported is the finding about a node that is ready but sent no report. A wrong clock may be the reason.
-func Unreported(n *cluster.Node, clockAhead time.Duration, err error) doctor.Finding {
+func Unreported(n *cluster.Node, clockAhead time.Duration, err error) problems.Finding {
 	checkThere := "'miniswarm doctor' on " + nodename.Of(n) + "."
 	if clockAhead.Abs() >= clockWarning {
 		f := Clock(nodename.Of(n)+"'s", clockAhead)
@@ -98,5 +97,5 @@ func Unreported(n *cluster.Node, clockAhead time.Duration, err error) doctor.Fin
 	if errors.Is(err, context.DeadlineExceeded) {
 		return timedcheck.TimedOut("nodes", "%s is ready, but the request for its report timed out", nodename.Of(n))
 	}
-	return doctor.Bad("nodes", "Run "+checkThere, "%s is ready but sent no report: %v", nodename.Of(n), err)
+	return problems.Bad("nodes", "Run "+checkThere, "%s is ready but sent no report: %v", nodename.Of(n), err)
 }

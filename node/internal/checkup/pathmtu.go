@@ -6,16 +6,16 @@ import (
 	"os"
 
 	"github.com/miniswarm/miniswarm/ingress"
-	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 const checkMTU = "path MTU"
 
 // narrowPaths reports the paths that silently drop large packets. The first one is the narrowest. The hint is about the
 // machines' interfaces: nodes fit their traffic to those, and so do the daemons' own connections.
-func narrowPaths(paths []ingress.NarrowPath, err error) (found []doctor.Finding) {
+func narrowPaths(paths []ingress.NarrowPath, err error) (found []problems.Finding) {
 	if err != nil {
-		return []doctor.Finding{doctor.Note(checkMTU, "not checked: %v", err)}
+		return []problems.Finding{problems.Note(checkMTU, "not checked: %v", err)}
 	}
 	var narrow, smaller []string
 	var hint string
@@ -32,11 +32,11 @@ func narrowPaths(paths []ingress.NarrowPath, err error) (found []doctor.Finding)
 			"3. Put it into the machines' network configuration, so that it survives a reboot.", p.Device, p.MTU, host))
 	}
 	if len(narrow) > 0 {
-		found = append(found, doctor.Broken(checkMTU, hint,
+		found = append(found, problems.Broken(checkMTU, hint,
 			"large packets are silently dropped between %s and %s, so large transfers hang", host, listSome(narrow)))
 	}
 	if len(smaller) > 0 {
-		found = append(found, doctor.Note(checkMTU,
+		found = append(found, problems.Note(checkMTU,
 			"%s has a larger MTU than %s: TCP works, but large UDP datagrams need the same MTU on all nodes",
 			host, listSome(smaller)))
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/health/notify"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
-	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
@@ -29,12 +28,12 @@ const onNode = "on/"
 // Problems returns the list of what is wrong, from the findings about the cluster and the reports of the nodes that
 // have responded, by id.
 func Problems(
-	snap *cluster.Snapshot, st raftstore.Status, findings []doctor.Finding, reports map[string]doctor.Report,
-) []doctor.Finding {
+	snap *cluster.Snapshot, st raftstore.Status, findings []problems.Finding, reports map[string]problems.Report,
+) []problems.Finding {
 	list := problems.List(findings)
 	// One dead manager is one failure, although every node misses it. So is one dead engine.
 	managerMissing := slices.ContainsFunc(st.Members, func(m protocol.Member) bool { return !st.Reachable[m.RaftID] })
-	var ofNodes []doctor.Finding
+	var ofNodes []problems.Finding
 	for n := range snap.Nodes() {
 		for _, f := range problems.List(reports[n.ID].Findings) {
 			if !hasSubject(list, problems.NodeSubject(n.ID)) && (f.Check != checkManagers || !managerMissing) {
@@ -46,25 +45,25 @@ func Problems(
 	return append(list, ofNodes...)
 }
 
-func hasSubject(list []doctor.Finding, subject string) bool {
-	return slices.ContainsFunc(list, func(f doctor.Finding) bool { return f.Subject == subject })
+func hasSubject(list []problems.Finding, subject string) bool {
+	return slices.ContainsFunc(list, func(f problems.Finding) bool { return f.Subject == subject })
 }
 
 // Survey converts the list of [Problems] into the input of alerting: the current problems, and the keys whose state is
 // unknown. An unknown key neither opens nor resolves an alert. That applies to informational findings, to the subjects
 // in unknown, and to those of a node that has not responded or not finished its checks.
 func Survey(
-	snap *cluster.Snapshot, list []doctor.Finding, unknown []string, reports map[string]doctor.Report,
+	snap *cluster.Snapshot, list []problems.Finding, unknown []string, reports map[string]problems.Report,
 ) (s notify.Survey) {
 	for _, f := range list {
-		if f.Level != doctor.Ok && f.Check != checkNotifications {
+		if f.Level != problems.Ok && f.Check != checkNotifications {
 			s.Problems = append(s.Problems, notify.Problem{Key: f.Subject, Says: f.Says, Cure: f.Cure})
 		}
 	}
 	s.Unknown = func(key string) bool {
 		if id, ok := ReportingNode(key); ok {
 			report, responded := reports[id]
-			complete := responded && !slices.ContainsFunc(report.Findings, func(f doctor.Finding) bool { return f.TimedOut })
+			complete := responded && !slices.ContainsFunc(report.Findings, func(f problems.Finding) bool { return f.TimedOut })
 			return snap.Node(id) != nil && (!complete || hasSubject(list, problems.NodeSubject(id)))
 		}
 		return slices.Contains(unknown, key) || hasSubject(list, key)
@@ -80,17 +79,17 @@ func ReportingNode(key string) (id string, ok bool) {
 }
 
 // Notifications says where failures are reported. refused is the error of a webhook request that will be retried.
-func Notifications(snap *cluster.Snapshot, refused error) []doctor.Finding {
+func Notifications(snap *cluster.Snapshot, refused error) []problems.Finding {
 	const check = checkNotifications
 	n := snap.Notifier()
 	switch {
 	case n == nil:
 		return nil
 	case refused != nil:
-		return []doctor.Finding{doctor.Bad(check, "Make sure that the managers can reach the webhook, "+
+		return []problems.Finding{problems.Bad(check, "Make sure that the managers can reach the webhook, "+
 			"or set another one: 'miniswarm update --notify URL'. Notifications are retried.",
 			"%v", refused).About(check)}
 	}
-	return []doctor.Finding{doctor.Good(check, "failures are reported to %s; %s open", notify.Receiver(n.URL),
+	return []problems.Finding{problems.Good(check, "failures are reported to %s; %s open", notify.Receiver(n.URL),
 		plural.Count(len(n.Alerts), "alert"))}
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
-	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
 func TestProblems(t *testing.T) {
@@ -29,15 +28,15 @@ func TestProblems(t *testing.T) {
 		s.Spec.Name, s.Spec.Mode.Replicated = s.ID, &swarm.ReplicatedService{Replicas: new(uint64(1))}
 		changes, want = append(changes, cluster.CreateOf(s)), append(want, "service/"+s.ID)
 	}
-	reports := map[string]doctor.Report{"n2": {Findings: []doctor.Finding{
-		doctor.Broken(checkManagers, "Start it.", "manager vm1 does not answer"),
-		doctor.Bad("disk", "Free space.", "little is free").About("full/var"),
-		doctor.Bad("kernel", "Tune it.", "not worth a message"),
-		doctor.Broken("clock", "Set it.", "wrong"),
+	reports := map[string]problems.Report{"n2": {Findings: []problems.Finding{
+		problems.Broken(checkManagers, "Start it.", "manager vm1 does not answer"),
+		problems.Bad("disk", "Free space.", "little is free").About("full/var"),
+		problems.Bad("kernel", "Tune it.", "not worth a message"),
+		problems.Broken("clock", "Set it.", "wrong"),
 	}}}
 	snap := snapshot(t, now, changes...)
 	found := slices.Concat(problems.Nodes(snap), Quorum(oneManagerSilent, snap), problems.Services(snap, now),
-		[]doctor.Finding{problems.Shortage(usage.Problem{Code: "peak"})})
+		[]problems.Finding{problems.Shortage(usage.Problem{Code: "peak"})})
 	survey := Survey(snap, Problems(snap, oneManagerSilent, found, reports), []string{"quiet"}, reports)
 	if hidden := len(found) - len(Shortened(found)); hidden != 2 {
 		t.Errorf("doctor shows %d lines fewer", hidden)

@@ -2,33 +2,33 @@ package checkup
 
 import (
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
-	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
 // Proxy checks this node's reverse proxy. A node without domains has none.
-func Proxy(st proxyhost.Status) []doctor.Finding {
+func Proxy(st proxyhost.Status) []problems.Finding {
 	const (
 		check   = "proxy"
 		readLog = "Read the daemon's log on this node: 'journalctl -u miniswarm' or /var/log/miniswarm.log."
 	)
-	var f doctor.Finding
+	var f problems.Finding
 	switch {
 	case !st.Wanted:
 		return nil
 	case st.PortTaken:
-		f = doctor.Broken(check,
+		f = problems.Broken(check,
 			"Stop the program that is using the port, or move it to another one. The proxy then starts automatically.",
 			"this node serves no domains: %v", st.Err)
 	case st.PID == 0:
-		f = doctor.Broken(check, readLog+" The daemon keeps trying.", "this node serves no domains: %v", st.Err)
+		f = problems.Broken(check, readLog+" The daemon keeps trying.", "this node serves no domains: %v", st.Err)
 	case st.Err != nil:
-		f = doctor.Bad(check, readLog, "the reverse proxy is running (pid %d), but: %v", st.PID, st.Err)
+		f = problems.Bad(check, readLog, "the reverse proxy is running (pid %d), but: %v", st.PID, st.Err)
 	case st.Restarts > 0:
-		f = doctor.Note(check, "running (pid %d); it has crashed %s since the daemon started (see the daemon's log)",
+		f = problems.Note(check, "running (pid %d); it has crashed %s since the daemon started (see the daemon's log)",
 			st.PID, plural.Count(int(st.Restarts), "time"))
 	default:
-		f = doctor.Good(check, "serving domains on ports 80 and 443 (pid %d)", st.PID)
+		f = problems.Good(check, "serving domains on ports 80 and 443 (pid %d)", st.PID)
 	}
-	return []doctor.Finding{f}
+	return []problems.Finding{f}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
-	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
 const checkSubnets = "subnets"
@@ -33,30 +33,30 @@ func moveNetwork(name string, isIngress bool, note, flags string) string {
 }
 
 // LocalSubnets compares the networks of this node with the routes, addresses and DNS servers that it has now.
-func LocalSubnets(mesh *ingress.Mesh) (out []doctor.Finding) {
+func LocalSubnets(mesh *ingress.Mesh) (out []problems.Finding) {
 	overlaps, err := mesh.Overlaps()
 	if err != nil {
-		return []doctor.Finding{doctor.Bad(checkSubnets,
+		return []problems.Finding{problems.Bad(checkSubnets,
 			"Make sure that the daemon runs as root. If this persists, compare 'ip route' on this machine with the "+
 				"subnets that 'miniswarm network inspect NETWORK' shows on a manager.",
 			"could not check whether networks overlap with this machine's routes: %v", err)}
 	}
 	for _, e := range overlaps {
-		finding := doctor.Bad
+		finding := problems.Bad
 		if e.With.Essential() {
-			finding = doctor.Broken
+			finding = problems.Broken
 		}
 		out = append(out, finding(checkSubnets, moveNetwork(e.Network, e.Ingress, avoidsRoutes, ""), "%v", e))
 	}
 	if len(out) == 0 {
-		out = append(out, doctor.Good(checkSubnets, "no network overlaps with this machine's routes or DNS servers"))
+		out = append(out, problems.Good(checkSubnets, "no network overlaps with this machine's routes or DNS servers"))
 	}
 	return out
 }
 
 // Subnets finds networks that are almost full, and the overlaps that nodes do not find themselves: with networks that
 // they do not have yet, and those of nodes of the first release.
-func Subnets(snap *cluster.Snapshot) (out []doctor.Finding) {
+func Subnets(snap *cluster.Snapshot) (out []problems.Finding) {
 	ranges := map[*cluster.Node][]hostrange.Range{}
 	for n := range snap.Nodes() {
 		ranges[n] = hostrange.Of(n)
@@ -74,7 +74,7 @@ func Subnets(snap *cluster.Snapshot) (out []doctor.Finding) {
 		for n := range snap.Nodes() {
 			found := hostrange.Overlapping(ranges[n], subnet)
 			if len(found) > 0 && (n.Attachments[net.ID] == "" || !hostrange.Reported(n)) {
-				out = append(out, doctor.Bad(checkSubnets, hint, "subnet %v of network %s overlaps with %v of node %s",
+				out = append(out, problems.Bad(checkSubnets, hint, "subnet %v of network %s overlaps with %v of node %s",
 					subnet, net.Spec.Name, found[0], nodename.Of(n)))
 				break
 			}
@@ -83,7 +83,7 @@ func Subnets(snap *cluster.Snapshot) (out []doctor.Finding) {
 		if size := int64(1)<<(32-subnet.Bits()) - reserved; used[net.ID] > size*9/10 {
 			larger := fmt.Sprintf("SUBNET is a range larger than %v that no network or machine uses "+
 				"(for example 10.128.0.0/%d). ", subnet, subnet.Bits()-2)
-			out = append(out, doctor.Bad(checkSubnets,
+			out = append(out, problems.Bad(checkSubnets,
 				moveNetwork(net.Spec.Name, net.Spec.Ingress, larger, "--subnet SUBNET "),
 				"network %s uses %d of its %d addresses", net.Spec.Name, used[net.ID], size))
 		}

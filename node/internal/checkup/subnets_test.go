@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 // A node of the first release reports nothing but its address.
@@ -21,7 +21,7 @@ func TestSubnetsOfAnOlderCluster(t *testing.T) {
 		net.ID, net.Spec.Name = "in", "ingress"
 		net.IPAMOptions = &swarm.IPAMOptions{Configs: []swarm.IPAMConfig{{Subnet: subnet}}}
 		got := Subnets(snapshot(t, now, cluster.CreateOf(n), cluster.CreateOf(net)))
-		if has(got, checkSubnets, doctor.Warning, want) != (want != "") {
+		if has(got, checkSubnets, problems.Warning, want) != (want != "") {
 			t.Errorf("%s: %+v", subnet, got)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 func TestSlowManagerIsNotStopped(t *testing.T) {
@@ -20,7 +20,7 @@ func TestSlowManagerIsNotStopped(t *testing.T) {
 		&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}:   false,
 	} {
 		f := Managers([]ManagerResponse{{Addr: "vm2:2377", Err: err}}, "")[0]
-		if f.TimedOut != slow || (f.Level == doctor.Failure) == slow || strings.Contains(f.Cure, "Start") == slow {
+		if f.TimedOut != slow || (f.Level == problems.Failure) == slow || strings.Contains(f.Cure, "Start") == slow {
 			t.Errorf("%v: %+v", err, f)
 		}
 	}
@@ -40,7 +40,7 @@ func TestSlowResponseIsNoClockOffset(t *testing.T) {
 func TestUnfinishedCheckEndsNoAlert(t *testing.T) {
 	snap := snapshot(t, now, cluster.CreateOf(newNode("n1", "vm1", "manager", "ready")))
 	for _, timedOut := range []bool{false, true} {
-		reports := map[string]doctor.Report{"n1": {Findings: []doctor.Finding{{Check: "disk", TimedOut: timedOut}}}}
+		reports := map[string]problems.Report{"n1": {Findings: []problems.Finding{{Check: "disk", TimedOut: timedOut}}}}
 		if unknown := Survey(snap, nil, nil, reports).Unknown(onNode + "n1/disk"); unknown != timedOut {
 			t.Errorf("timed out: %v, but unknown: %v", timedOut, unknown)
 		}

@@ -16,12 +16,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
-	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
 // These checks of 'miniswarm doctor' cover volumes. A volume is local to a node, so a volumelist.Entry is one name on
 // one node. It is Current if it has the live data, and Outdated if the data has moved to another node. "Unnamed" means
-// anonymous volumes. doctor.Bad is a warning, and doctor.Broken a failure.
+// anonymous volumes. Bad is a warning, and Broken a failure.
 
 const (
 	volumesCheck = "volumes"
@@ -34,28 +33,28 @@ const (
 
 // Volumes finds missing volumes, disks that fill, names that are on several nodes, and standby copies that are not
 // renewed. It says nothing about a cluster without volumes.
-func Volumes(snap *cluster.Snapshot, l *volumelist.List) []doctor.Finding {
+func Volumes(snap *cluster.Snapshot, l *volumelist.List) []problems.Finding {
 	if len(l.Volumes) == 0 {
 		return nil
 	}
 	found := slices.Concat(
 		problems.MissingVolumes(snap, l), fullDisks(l), repeatedNames(snap, l), problems.StaleCopies(l))
 	for _, node := range slices.Sorted(maps.Keys(l.Omitted)) {
-		found = append(found, doctor.Bad(volumesCheck,
+		found = append(found, problems.Bad(volumesCheck,
 			"Remove volumes that you no longer need: 'docker volume ls' there.",
 			"node %s has %s beyond the %d that it reports; a new service does not find those",
 			node, plural.Count(l.Omitted[node], "unused volume"), volumereport.Limit))
 	}
-	if doctor.Worst(found) == doctor.Ok {
+	if problems.Worst(found) == problems.Ok {
 		sameName := func(a, b volumelist.Entry) bool { return a.Name == b.Name }
 		names := plural.Count(len(slices.CompactFunc(slices.Clone(l.Volumes), sameName)), "volume")
-		found = append(found, doctor.Good(volumesCheck, "%s; no disk is known to be nearly full", names))
+		found = append(found, problems.Good(volumesCheck, "%s; no disk is known to be nearly full", names))
 	}
 	return found
 }
 
 // fullDisks has a finding for each disk with volumes and little space.
-func fullDisks(l *volumelist.List) (found []doctor.Finding) {
+func fullDisks(l *volumelist.List) (found []problems.Finding) {
 	onDisk := map[string][]volumelist.Entry{}
 	for _, e := range l.Volumes {
 		if d := e.Disk; d.Total > 0 && (d.Free < min(warningFree, d.Total/4) ||
@@ -67,9 +66,9 @@ func fullDisks(l *volumelist.List) (found []doctor.Finding) {
 	for _, key := range slices.Sorted(maps.Keys(onDisk)) {
 		entries := onDisk[key]
 		slices.SortStableFunc(entries, func(a, b volumelist.Entry) int { return cmp.Compare(b.Size, a.Size) })
-		largest, report := entries[0], doctor.Bad
+		largest, report := entries[0], problems.Bad
 		if largest.Disk.Free < failureFree {
-			report = doctor.Broken
+			report = problems.Broken
 		}
 		hint := fmt.Sprintf("Free space on %s or enlarge the disk, or run 'miniswarm volume move %s NODE'.",
 			largest.Node, largest.Name)
@@ -101,7 +100,7 @@ func someOf(entries []volumelist.Entry, text func(volumelist.Entry) string) stri
 }
 
 // repeatedNames reports each volume name that has current data on several nodes, unless that is plainly intended.
-func repeatedNames(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.Finding) {
+func repeatedNames(snap *cluster.Snapshot, l *volumelist.List) (found []problems.Finding) {
 	byName := map[string][]volumelist.Entry{}
 	for _, e := range l.Volumes {
 		if e.State == volumelist.Current && !e.Gone {
@@ -118,18 +117,18 @@ func repeatedNames(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.F
 		case !slices.ContainsFunc(entries, func(e volumelist.Entry) bool { return len(e.Users()) > 0 }):
 			unused = append(unused, entries[0])
 		case away >= 0:
-			found = append(found, doctor.Bad(volumesCheck, fmt.Sprintf("Remove none of them while %s is unreachable: "+
+			found = append(found, problems.Bad(volumesCheck, fmt.Sprintf("Remove none of them while %s is unreachable: "+
 				"another may be newer, or all that is left.", entries[away].Node),
 				"volume %s is listed on %d nodes: %s", name, len(entries), someOf(entries, placeText)))
 		default:
-			found = append(found, doctor.Bad(volumesCheck, fmt.Sprintf("Find out which data is right, and delete the "+
+			found = append(found, problems.Bad(volumesCheck, fmt.Sprintf("Find out which data is right, and delete the "+
 				"other with all that was written to it: 'miniswarm volume rm --node NODE %s'. "+
 				"If both are needed, give them different names.", name),
 				"volume %s is on %d nodes, each with its own data: %s", name, len(entries), someOf(entries, placeText)))
 		}
 	}
 	if len(unused) > 0 {
-		found = append(found, doctor.Note(volumesCheck, "unused, and on several nodes with different data: %s; "+
+		found = append(found, problems.Note(volumesCheck, "unused, and on several nodes with different data: %s; "+
 			"see 'miniswarm volume ls'", someOf(unused, func(e volumelist.Entry) string { return "volume " + e.Name })))
 	}
 	return found
@@ -174,7 +173,7 @@ func AskForUnnamed(ctx context.Context, dial volumereport.Dial, id string) (_ []
 
 // UncheckedVolumes names the nodes that did not describe all their volumes in time: those in slow, and those that the
 // list marks as unresponsive. It is only a note, because a healthy node with many files can exceed these short limits.
-func UncheckedVolumes(list *volumelist.List, slow []string) []doctor.Finding {
+func UncheckedVolumes(list *volumelist.List, slow []string) []problems.Finding {
 	nodes := slices.Clone(slow)
 	for _, e := range list.Volumes {
 		if e.Doubt == volumelist.NoResponse {
@@ -185,8 +184,8 @@ func UncheckedVolumes(list *volumelist.List, slow []string) []doctor.Finding {
 		return nil
 	}
 	slices.Sort(nodes)
-	f := doctor.Note("volumes", "some volumes on %s were not checked: no response in time",
+	f := problems.Note("volumes", "some volumes on %s were not checked: no response in time",
 		listSome(slices.Compact(nodes)))
 	f.TimedOut = true
-	return []doctor.Finding{f}
+	return []problems.Finding{f}
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
-	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
 func TestVolumeFindings(t *testing.T) {
@@ -39,21 +39,21 @@ func TestVolumeFindings(t *testing.T) {
 	type entries = []volumelist.Entry
 	for _, c := range []struct {
 		entries entries
-		level   doctor.Level
+		level   problems.Level
 		says    string
 	}{
-		{entries{withFree(50 << 30), copied(volumelist.Copy{})}, doctor.Ok, "1 volume;"},
-		{entries{withFree(4 << 30)}, doctor.Warning, "a has 4.0 GiB free of 100.0 GiB; it holds volume db (2.0 KiB)"},
-		{entries{withFree(1 << 20)}, doctor.Failure, "1.0 MiB free"},
-		{entries{on("a", "pg"), on("b")}, doctor.Warning, "a (2.0 KiB, used by pg), b (2.0 KiB)"},
-		{entries{on("a", "pg"), on("b", "dump")}, doctor.Warning, "on 2 nodes"},
-		{entries{on("a", "web"), on("b", "web"), on("c")}, doctor.Ok, "1 volume;"},
-		{entries{on("a"), on("b")}, doctor.Ok, "unused, and on several nodes"},
-		{entries{copied(volumelist.Copy{Overdue: true})}, doctor.Warning, "is overdue; its data is from 3 hours ago"},
-		{entries{copied(volumelist.Copy{Error: "no space"})}, doctor.Warning, "has failed (no space)"},
+		{entries{withFree(50 << 30), copied(volumelist.Copy{})}, problems.Ok, "1 volume;"},
+		{entries{withFree(4 << 30)}, problems.Warning, "a has 4.0 GiB free of 100.0 GiB; it holds volume db (2.0 KiB)"},
+		{entries{withFree(1 << 20)}, problems.Failure, "1.0 MiB free"},
+		{entries{on("a", "pg"), on("b")}, problems.Warning, "a (2.0 KiB, used by pg), b (2.0 KiB)"},
+		{entries{on("a", "pg"), on("b", "dump")}, problems.Warning, "on 2 nodes"},
+		{entries{on("a", "web"), on("b", "web"), on("c")}, problems.Ok, "1 volume;"},
+		{entries{on("a"), on("b")}, problems.Ok, "unused, and on several nodes"},
+		{entries{copied(volumelist.Copy{Overdue: true})}, problems.Warning, "is overdue; its data is from 3 hours ago"},
+		{entries{copied(volumelist.Copy{Error: "no space"})}, problems.Warning, "has failed (no space)"},
 	} {
 		found := Volumes(state.Snapshot(), &volumelist.List{Time: now, Volumes: c.entries})
-		if doctor.Worst(found) != c.level || !strings.Contains(found[0].Says, c.says) {
+		if problems.Worst(found) != c.level || !strings.Contains(found[0].Says, c.says) {
 			t.Errorf("got %+v, want %s with %q", found, c.level, c.says)
 		}
 	}

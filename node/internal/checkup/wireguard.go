@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 )
 
 // NewTunnels waits for the tunnels of a node that has just joined, and reports those that do not work.
-func NewTunnels(ctx context.Context, mesh *ingress.Mesh) []doctor.Finding {
+func NewTunnels(ctx context.Context, mesh *ingress.Mesh) []problems.Finding {
 	ctx, cancel := context.WithTimeout(ctx, handshakeLimit)
 	defer cancel()
 	waits := func(p ingress.TunnelPeer) bool { return !p.Answers }
@@ -39,30 +39,30 @@ func NewTunnels(ctx context.Context, mesh *ingress.Mesh) []doctor.Finding {
 }
 
 // plainText fails while an upgraded node has not switched to WireGuard.
-func plainText(s ingress.Stats) []doctor.Finding {
+func plainText(s ingress.Stats) []problems.Finding {
 	if len(s.Unencrypted) == 0 {
 		return nil
 	}
-	return []doctor.Finding{doctor.Broken(checkWireGuard,
+	return []problems.Finding{problems.Broken(checkWireGuard,
 		"Upgrade miniswarm on all nodes, and open the data path port plus one (by default 4790/udp) between them. "+
 			"They then switch to WireGuard by themselves; see docs/encryption.md.",
 		"container traffic with %s crosses a public network in plain text", listSome(s.Unencrypted))}
 }
 
 // wireGuard reports how the node's tunnels reach each peer. It reports nothing on a node without tunnels.
-func wireGuard(s ingress.TunnelStatus, now time.Time) []doctor.Finding {
+func wireGuard(s ingress.TunnelStatus, now time.Time) []problems.Finding {
 	if s.Port == 0 {
 		return nil
 	}
 	if s.Err != nil {
-		return []doctor.Finding{doctor.Broken(checkWireGuard,
+		return []problems.Finding{problems.Broken(checkWireGuard,
 			"Fix the cause named above; see docs/encryption.md. The daemon retries automatically.",
 			"encrypted traffic and nodes behind NAT are cut off: %v", s.Err)}
 	}
 	age := now.Sub(s.KeyCreated).Round(time.Second)
-	out := []doctor.Finding{doctor.Good(checkWireGuard, "runs in the kernel on %d/udp; the key is %s old", s.Port, age)}
+	out := []problems.Finding{problems.Good(checkWireGuard, "runs in the kernel on %d/udp; the key is %s old", s.Port, age)}
 	if !s.InKernel {
-		out[0] = doctor.Note(checkWireGuard, "runs in the daemon on %d/udp, because the kernel lacks the module: "+
+		out[0] = problems.Note(checkWireGuard, "runs in the daemon on %d/udp, because the kernel lacks the module: "+
 			"WireGuard traffic pauses while the daemon restarts; the key is %s old", s.Port, age)
 	}
 	var reached, silent []string
@@ -79,10 +79,10 @@ func wireGuard(s ingress.TunnelStatus, now time.Time) []doctor.Finding {
 		}
 	}
 	if len(reached) > 0 {
-		out = append(out, doctor.Good(checkWireGuard, "reaches %s", listSome(reached)))
+		out = append(out, problems.Good(checkWireGuard, "reaches %s", listSome(reached)))
 	}
 	if len(silent) > 0 {
-		out = append(out, doctor.Bad(checkWireGuard,
+		out = append(out, problems.Bad(checkWireGuard,
 			fmt.Sprintf("If these nodes are up, open %d/udp between the nodes. "+
 				"A manager behind a router needs the port forwarded.", s.Port),
 			"no response from %s", listSome(silent)))

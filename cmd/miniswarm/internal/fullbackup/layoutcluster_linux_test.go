@@ -23,12 +23,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/volume"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/subpath"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
@@ -183,7 +183,7 @@ func (c *layoutCluster) advance(t *cluster.Task) {
 }
 
 func (c *layoutCluster) start(m *machine, t *cluster.Task) {
-	labels := map[string]string{docker.LabelTaskID: t.ID, docker.LabelServiceName: t.ServiceID}
+	labels := map[string]string{engineclient.LabelTaskID: t.ID, engineclient.LabelServiceName: t.ServiceID}
 	started := container.Summary{ID: t.ID, State: container.StateExited, Labels: labels}
 	for _, spec := range t.Spec.ContainerSpec.Mounts {
 		if spec.Type == mount.TypeBind && !m.has(spec.Source) {

@@ -25,9 +25,9 @@ import (
 	"github.com/docker/docker/api/types/volume"
 	"golang.org/x/sys/unix"
 
-	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumehost"
 	"github.com/miniswarm/miniswarm/manager/backup"
@@ -69,7 +69,7 @@ func isRefusal(err error) bool {
 
 // serveVolumes is a node's volume host on the inherited listener. It ends with its standard input.
 func serveVolumes(engineAddress, stateDir string) error {
-	adapter, err := docker.Open(engineAddress)
+	adapter, err := engineclient.Open(engineAddress)
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func serveVolumes(engineAddress, stateDir string) error {
 	if err != nil {
 		return err
 	}
-	host := volumehost.New(docker.CopyEngine{Adapter: adapter}, stateDir, noLog)
+	host := volumehost.New(engineclient.CopyEngine{Adapter: adapter}, stateDir, noLog)
 	go func() { _ = host.Run(context.Background()) }()
 	go func() { _ = http.Serve(listener, host) }()
 	_, err = io.Copy(io.Discard, os.Stdin)
@@ -87,11 +87,11 @@ func serveVolumes(engineAddress, stateDir string) error {
 // restoreVolumes takes the steps of "recover --all" for the volumes of the backup on standard input.
 func restoreVolumes(engineAddress, key string) error {
 	ctx := context.Background()
-	adapter, err := docker.Open(engineAddress)
+	adapter, err := engineclient.Open(engineAddress)
 	if err != nil {
 		return err
 	}
-	to, err := volumehost.NewRestore(ctx, docker.CopyEngine{Adapter: adapter}, "backup", false, noLog)
+	to, err := volumehost.NewRestore(ctx, engineclient.CopyEngine{Adapter: adapter}, "backup", false, noLog)
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ type Node interface {
 	SettleAttachments(ctx context.Context)
 }
 
-// Attachment is the address of a container on a cluster network. It mirrors the released engineapi.Attachment.
+// Attachment is the address of a container on a cluster network.
 type Attachment struct {
 	Network  string // the name of the local part
 	Address  netip.Addr
