@@ -52,23 +52,6 @@ func (c *Controller) Probe(ctx context.Context, list []protocol.Expectation) []p
 	return list
 }
 
-// Responses is [Controller.Probe] limited to what nodes before 0.7 support: no redirects and no gRPC.
-func (c *Controller) Responses(ctx context.Context, targets []protocol.Target) (responses []protocol.Response) {
-	ctx, cancel := context.WithTimeout(ctx, runningProbeTimeout) // their leaders wait no longer
-	defer cancel()
-	var list []protocol.Expectation
-	for _, target := range targets {
-		list = append(list, protocol.Expectation{Target: target, Shared: true})
-	}
-	for _, got := range c.Probe(ctx, list) {
-		if got.Status == outcome.GRPC {
-			got.Response = protocol.Listens
-		}
-		responses = append(responses, got.Response)
-	}
-	return responses
-}
-
 // Exposed returns the exposed ports on which the container listens, or, if its task does not run, had to listen.
 func (c *Controller) Exposed(runs bool) (list []protocol.Expectation) {
 	if !runs {

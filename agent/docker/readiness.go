@@ -118,20 +118,6 @@ func (r *Readiness) Cause() cluster.Cause {
 	return r.cause
 }
 
-// Missed returns the expected response for each target, if the container never became ready. It serves 0.5 leaders.
-func (r *Readiness) Missed(targets []protocol.Target) []protocol.Response {
-	expected, _ := r.expected()
-	responses := make([]protocol.Response, len(targets))
-	for i, target := range targets {
-		for _, e := range expected {
-			if e.Target == target {
-				responses[i] = e.Response
-			}
-		}
-	}
-	return responses
-}
-
 // expected returns what the container must do, with the present ports of the domains, and the time that it has.
 func (r *Readiness) expected() (list []protocol.Expectation, timeout time.Duration) {
 	now, _ := r.Get()

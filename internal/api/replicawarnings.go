@@ -1,9 +1,6 @@
 package api
 
 import (
-	"bytes"
-	"encoding/json"
-
 	"github.com/docker/docker/api/types/swarm"
 )
 
@@ -19,12 +16,3 @@ type ReplicaWarnings struct {
 
 // SetAside is a volume with writes to the path Target that a replica has lost to the start of a task.
 type SetAside struct{ TaskID, Target, Volume string }
-
-// UnmarshalJSON also reads the plain list of warnings that nodes before 0.7 send.
-func (w *ReplicaWarnings) UnmarshalJSON(data []byte) error {
-	if bytes.HasPrefix(data, []byte("[")) {
-		return json.Unmarshal(data, &w.Warnings)
-	}
-	type fields ReplicaWarnings
-	return json.Unmarshal(data, (*fields)(w))
-}

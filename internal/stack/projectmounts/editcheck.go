@@ -54,14 +54,6 @@ func (s *Store) HasOnlySeed(ctx context.Context, name string) bool {
 	return err == nil
 }
 
-// Obstacle is CheckEdit for leaders of 0.6. They do not describe the edit, so any write by a task is an obstacle.
-func (s *Store) Obstacle(ctx context.Context, name, id string) error {
-	if why := s.CheckEdit(ctx, name, api.EditRequest{Seed: id}).Obstacle; why != "" {
-		return errors.New(why)
-	}
-	return nil
-}
-
 func (s *Store) checkEdit(ctx context.Context, v volume.Volume, req api.EditRequest) api.EditCheck {
 	if last, ok := lastResult(v, req.Seed); ok && req.Deployed {
 		return last

@@ -2,6 +2,8 @@ package projectmounts
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 )
 
@@ -103,7 +106,7 @@ func TestEditsArriveAndAreRolledBack(t *testing.T) {
 		if !strings.Contains(n.warning(id), "NOT deployed") {
 			t.Errorf("%s counts as deployed too early", files)
 		}
-		n.must(n.Obstacle(t.Context(), "v", id), n.start(id, unadapted))
+		n.must(n.obstacle(t.Context(), "v", id), n.start(id, unadapted))
 		if n.expect(files); n.warning(id) != "" {
 			t.Error(n.warning(id))
 		}
@@ -143,12 +146,12 @@ func TestChangedVolumeKeepsItsFiles(t *testing.T) {
 		n.must(n.start(first, unadapted))
 		change(n)
 		before, second := filesIn(n.data()), n.send("a=2 d/new=2 d/x=2 lock=2")
-		for _, err := range []error{n.Obstacle(t.Context(), "v", second), n.start(second, unadapted)} {
+		for _, err := range []error{n.obstacle(t.Context(), "v", second), n.start(second, unadapted)} {
 			if err == nil || !strings.Contains(err.Error(), says) || !strings.Contains(n.warning(second), says) {
 				t.Errorf("got %v and %q, want %s", err, n.warning(second), says)
 			}
 		}
-		n.must(n.Obstacle(t.Context(), "v", first), n.start(first, unadapted))
+		n.must(n.obstacle(t.Context(), "v", first), n.start(first, unadapted))
 		n.expect(before)
 	}
 }
@@ -230,4 +233,12 @@ func TestEmptyVolumeWithoutSeedKeepsItsDirectory(t *testing.T) {
 	mounted, err := os.OpenRoot(n.data())
 	n.must(err, n.start(n.send("a=1"), unadapted), mounted.WriteFile("dump", []byte("task"), 0o644), mounted.Close())
 	n.expect("a=1 dump=task")
+}
+
+// obstacle returns why a volume cannot get a seed, if nothing is known of the edit.
+func (s *Store) obstacle(ctx context.Context, name, id string) error {
+	if why := s.CheckEdit(ctx, name, api.EditRequest{Seed: id}).Obstacle; why != "" {
+		return errors.New(why)
+	}
+	return nil
 }

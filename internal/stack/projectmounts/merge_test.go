@@ -162,7 +162,7 @@ func TestMergeBesideRelease06(t *testing.T) {
 	text, err := os.ReadFile(file)
 	n.must(err, gob.NewDecoder(bytes.NewReader(text)).Decode(&old))
 	n.must(gob.NewEncoder(rewritten).Encode(old), os.WriteFile(file, rewritten.Bytes(), 0o600))
-	if n.Obstacle(t.Context(), "v", n.send("a.py=2 db=\x01")) == nil {
+	if n.obstacle(t.Context(), "v", n.send("a.py=2 db=\x01")) == nil {
 		t.Error("an old command would report an edit that nobody has checked as deployed")
 	}
 	n.deploy("a.py=2 db=\x01")

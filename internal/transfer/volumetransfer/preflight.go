@@ -217,7 +217,7 @@ func (p *preflight) reachable(node string) error {
 	if why := absence(p.snap, node); why != "" {
 		return apierror.Conflict("%s; bring the node back, or choose another one", why)
 	}
-	if !p.snap.Node(node).ReportsVolumes() {
+	if n := p.snap.Node(node); n.TooOld() || !n.ReportsVolumes() {
 		return apierror.Conflict("miniswarm on %s is too old to transfer volumes; upgrade it first", p.name(node))
 	}
 	return nil

@@ -1,7 +1,6 @@
 // Package mountcheck checks the mounts of a deployment against the nodes, before anything is stored.
 //
-// [BindSources] finds bind mounts whose host paths are missing, [ExternalVolumes] such volumes, and [SocketMounts]
-// nodes that are too old to serve the cluster's API on docker.sock. [Locate] tells "stack deploy" which nodes have
-// given paths and volumes, and whether edits to a volume's seed (the project files that it was filled from) can be
-// applied.
+// [BindSources] finds bind mounts whose host paths are missing, and [ExternalVolumes] such volumes. [Locate] tells
+// "stack deploy" which nodes have given paths and volumes, and whether edits to a volume's seed (the project files that
+// it was filled from) can be applied.
 package mountcheck
