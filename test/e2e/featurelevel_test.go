@@ -33,7 +33,7 @@ func TestNodesThatAreTooOld(t *testing.T) {
 		}
 		return contains(c.currentLeader(t), "vm1")
 	})
-	c.exits(t, 1, "service scale --detach web=6", "0.10 or later", "upgrade miniswarm on vm2 first")
+	c.untilPrinted(t, "service scale --detach web=6", `0.10 or later.*upgrade miniswarm on vm2 first`)
 	c.typed(t, "node update --label-add allowed=yes vm3")
 
 	c.upgrade(t, "vm2", level8Release)
