@@ -77,7 +77,8 @@ type Config struct {
 	// ImageStore tags and removes the engine's images; nil: the node cannot run images stored in the cluster, and does
 	// no image cleanup.
 	ImageStore engineclient.ImageStore
-	// DiscardPartialPulls is normally [engineclient.Adapter.DiscardPartialPulls]; nil: a power failure can damage new images.
+	// DiscardPartialPulls is normally [engineclient.Adapter.DiscardPartialPulls]; nil: a power failure can damage new
+	// images.
 	DiscardPartialPulls func(context.Context) error
 	// Processes finds the processes of containers while the engine is gone; nil: their tasks wait for the engine.
 	Processes docker.Processes

@@ -183,8 +183,9 @@ func TestOnlyACompleteListRemovesUnknownContainers(t *testing.T) {
 		stray := func(node, task string) {
 			c := engineclient.Container{Name: "c-" + task}
 			c.Config = container.Config{
-				Image:  "web:1",
-				Labels: map[string]string{engineclient.LabelNodeID: node, engineclient.LabelTaskID: task, engineclient.LabelTaskName: c.Name},
+				Image: "web:1",
+				Labels: map[string]string{engineclient.LabelNodeID: node, engineclient.LabelTaskID: task,
+					engineclient.LabelTaskName: c.Name},
 			}
 			id, err := w.engine.Create(w.Context(), &c)
 			if err != nil {

@@ -21,8 +21,9 @@ func (a *Agent) newComposeHost() *composehost.Host {
 		return nil
 	}
 	return &composehost.Host{
-		Engine: engineclient.CopyEngine{Adapter: a.cfg.VolumeCopies}, Replicas: a.worker.replicas, ReportRoutes: a.describer.ask,
-		Records: &composehost.Records{Dir: filepath.Join(a.cfg.StateDir, takeoversDir)},
+		Engine: engineclient.CopyEngine{Adapter: a.cfg.VolumeCopies}, Replicas: a.worker.replicas,
+		ReportRoutes: a.describer.ask,
+		Records:      &composehost.Records{Dir: filepath.Join(a.cfg.StateDir, takeoversDir)},
 	}
 }
 

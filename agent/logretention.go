@@ -47,7 +47,8 @@ type logRetainer struct {
 	failure logthrottle.Failure
 }
 
-// Remove implements engineclient.Engine. It removes the container even if the log cannot be saved, unless ctx has ended.
+// Remove implements engineclient.Engine. It removes the container even if the log cannot be saved, unless ctx has
+// ended.
 func (lr *logRetainer) Remove(ctx context.Context, id string) error {
 	var saveErr error
 	if _, done := lr.saved.Load(id); !done && lr.store.Limits().Age > 0 {
@@ -79,7 +80,8 @@ func (lr *logRetainer) failed(err error) {
 func (lr *logRetainer) save(ctx context.Context, id string) error {
 	c, err := lr.Inspect(ctx, id)
 	limits := lr.store.Limits()
-	if err != nil || c.State.Status == container.StateCreated || !limits.Keeps(c.Config.Labels[engineclient.LabelServiceID]) {
+	if err != nil || c.State.Status == container.StateCreated ||
+		!limits.Keeps(c.Config.Labels[engineclient.LabelServiceID]) {
 		return err
 	}
 	select {

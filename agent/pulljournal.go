@@ -73,8 +73,8 @@ func (j *pullJournal) Image(ctx context.Context, ref string) (string, error) {
 	return j.Engine.Image(ctx, ref)
 }
 
-// Pull implements engineclient.Engine. It does not note the update of a tag that the engine has, because removing that tag
-// would leave no image for a restart without the registry.
+// Pull implements engineclient.Engine. It does not note the update of a tag that the engine has, because removing that
+// tag would leave no image for a restart without the registry.
 func (j *pullJournal) Pull(ctx context.Context, ref, auth string, responded func()) error {
 	if err := j.undo(ctx); err != nil {
 		return err

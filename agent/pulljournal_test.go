@@ -78,7 +78,8 @@ func TestOnlyTheInterruptedPullOfANewImageIsRemoved(t *testing.T) {
 }
 
 func TestOnlyAMissingEngineDelaysTasks(t *testing.T) {
-	for cause, want := range map[error]error{engineclient.ErrUnavailable: engineclient.ErrUnavailable, errors.New("damaged"): nil} {
+	for cause, want := range map[error]error{engineclient.ErrUnavailable: engineclient.ErrUnavailable,
+		errors.New("damaged"): nil} {
 		dir, _ := crashDuringPull(t, "new")
 		e := &pullingEngine{removeErr: cause}
 		j := e.journal(dir)

@@ -111,7 +111,9 @@ func (w *worker) useReplicaVolumes(r *runner, ctl *docker.Controller, t *cluster
 	if r.noteKeptData(t); !r.keepsData.Load() {
 		return
 	}
-	ctl.BeforeCreate = func(ctx context.Context, want *engineclient.Container) error { return w.replicas.Prepare(ctx, t, want) }
+	ctl.BeforeCreate = func(ctx context.Context, want *engineclient.Container) error {
+		return w.replicas.Prepare(ctx, t, want)
+	}
 	ctl.BeforeStart = func(ctx context.Context, have container.InspectResponse) error {
 		return w.replicas.BeforeStart(ctx, t, have)
 	}

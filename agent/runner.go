@@ -276,7 +276,8 @@ func (r *runner) recordSuccess(ctx context.Context, s taskstep.Step) {
 // retryable reports whether a step that failed with err may succeed later.
 func retryable(err error) bool {
 	temporary := []error{
-		engineclient.ErrUnavailable, blobfetch.ErrUnreachable, volumehost.ErrNotMounted, docker.ErrNoBridge, // something is down
+		// Something is down.
+		engineclient.ErrUnavailable, blobfetch.ErrUnreachable, volumehost.ErrNotMounted, docker.ErrNoBridge,
 		docker.ErrOccupied, docker.ErrVolumeInUse, replicastore.ErrInUse, errRevived, // another container must stop first
 		context.DeadlineExceeded, context.Canceled, // the step was interrupted
 	}

@@ -1,13 +1,11 @@
 package ingress
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
@@ -28,14 +26,6 @@ func TestUpgradeEndsDirectRoutes(t *testing.T) {
 	}
 
 	h.start()
-	h.mesh.opened = time.Now().Add(time.Hour) // the timeout does not end
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	_ = h.do(func() error { return h.mesh.Apply(ctx, c.input(h)) })
-	if peers := h.run("nft", "list map ip miniswarm peers"); !strings.Contains(peers, "eth0") {
-		t.Errorf("the rules have changed while the peer may still use its direct route:\n%s", peers)
-	}
-	h.mesh.opened = time.Now().Add(-directRouteTimeout)
 	c.applyTo(h)
 	if on := h.run("sysctl", "-n", localnet); on != "0\n" {
 		t.Errorf("route_localnet is %q, so other machines can reach 127.0.0.1", on)

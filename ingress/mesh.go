@@ -50,8 +50,6 @@ type Config struct {
 	WireGuardInDaemon bool
 	// Engine makes the networks of containers.
 	Engine Networks
-	// Deprecated: AlwaysVXLAN has no effect. Packets between nodes always use VXLAN.
-	AlwaysVXLAN bool
 }
 
 // Mesh applies the cluster's routing table to one node. See the package comment for concurrency.
@@ -60,7 +58,6 @@ type Mesh struct {
 	engine Networks
 	unlock func() error
 	runDir string
-	opened time.Time
 	stats  stats
 	ipv6   *IPv6
 	closed closedConnections
@@ -114,8 +111,6 @@ type dataPlane interface {
 	Disturbances() uint64
 	// Installed reports whether the table exists, made by this process or a former one.
 	Installed(ctx context.Context) (bool, error)
-	// Recall returns the peers in the table, also those from a former process.
-	Recall(ctx context.Context) ([]plan.PeerMark, error)
 	// Strangers returns the senders whose VXLAN packets were dropped lately.
 	Strangers() ([]netip.Addr, error)
 	Remove(ctx context.Context) error
@@ -146,7 +141,6 @@ func New(c Config) (*Mesh, error) {
 		engine:         c.Engine,
 		unlock:         unlock,
 		runDir:         c.RunDir,
-		opened:         time.Now(),
 		stale:          newStaleConnections(c.Logger, conntrack.IPv4()),
 		bridgeModule:   bridgeModule{Dir: bridgeSysctls, Modprobe: "modprobe"},
 		verifyInterval: defaultVerifyInterval,
@@ -268,9 +262,6 @@ func (m *Mesh) isApplied() bool {
 // first, everything that does not depend on that network is applied before.
 func (m *Mesh) reconcile(ctx context.Context) (changed bool, err error) {
 	defer m.reportRepairs()
-	if !m.applied {
-		m.outwaitDirectRoutes(ctx)
-	}
 	var errs []error
 	in := m.input
 	in.Peers = m.markDead(slices.Clone(in.Peers))

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -14,8 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// This file answers "what if": it compares two snapshots of a cluster replica by replica, and previews events on a copy
-// of a World, a simulated cluster. A frame is one step of the simulation, which has settled when nothing is under way.
+// This file answers "what if": it compares two snapshots of a cluster replica by replica.
 
 // The kinds of a [Move].
 const (
@@ -146,55 +144,5 @@ func Summarize(moves []Move) string {
 	return cmp.Or(strings.Join(parts, ", "), "No replica would move") + "."
 }
 
-// Outcome is what events would lead to.
-type Outcome struct {
-	// Summary is the answer in a sentence or two.
-	Summary string
-	Moves   []Move
-	// Settled is false if the preview has reached its limit. Seconds is the time until the last change.
-	Settled bool
-	Seconds float64
-	After   *cluster.Snapshot `json:"-"`
-}
-
-// Limits of a preview, which end it if tasks crash again and again.
-const (
-	maxPreviewFrames  = 5000
-	maxPreviewChanges = 4 * MaxTasks
-	maxPreviewTime    = time.Hour
-	// maxPreviewFailing is how long a preview goes on after the first task has failed.
-	maxPreviewFailing = time.Minute
-)
-
 // NoLeaderWarning is the sentence for a world that ends without a leader.
 const NoLeaderWarning = "The managers would have no majority: nothing can be replaced or changed until enough are back."
-
-// Preview returns what the events would lead to, without the scheduled events, the duty and the loads. The world does
-// not change.
-func (w *World) Preview(events ...Event) (Outcome, error) {
-	c := w.Clone()
-	c.scheduledEvents, c.duty, c.traffic = nil, duty{}, nil
-	for _, e := range events {
-		if _, err := c.Do(e); err != nil {
-			return Outcome{}, err
-		}
-	}
-	var out Outcome
-	limit := w.now.Add(maxPreviewTime)
-	for frames, changes := 0, 0; frames < maxPreviewFrames && changes < maxPreviewChanges; frames++ {
-		f, ok := c.StepBefore(limit)
-		if !ok {
-			break
-		}
-		changes, out.Seconds = changes+len(f.Changes), f.Time.Sub(w.now).Seconds()
-		if soon := f.Time.Add(maxPreviewFailing); soon.Before(limit) && slices.ContainsFunc(f.Changes, isFailure) {
-			limit = soon
-		}
-	}
-	out.After, out.Settled = c.Snapshot(), c.Settled()
-	out.Moves = Moves(w.Snapshot(), out.After)
-	if out.Summary = Summarize(out.Moves); !c.hasLeader() {
-		out.Summary += " " + NoLeaderWarning
-	}
-	return out, nil
-}

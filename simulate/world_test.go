@@ -204,15 +204,6 @@ func TestRefusedEventChangesNothing(t *testing.T) {
 	}
 }
 
-func TestPreviewOfACrashLoopEnds(t *testing.T) {
-	p := newPlayed(t, "", 1)
-	out, err := p.Preview(create("web", 1, 0, swarm.Placement{}),
-		EventFunc(func(w *World) error { return w.SetBehavior(Behavior{Do: Crash}) }))
-	if err != nil || out.Settled || out.Seconds > 2*maxPreviewFailing.Seconds() {
-		t.Errorf("%+v, %v", out, err)
-	}
-}
-
 func TestRestartAfterACrashNamesItsDelay(t *testing.T) {
 	p := newPlayed(t, "", 1)
 	p.play(func(w *World) error { return w.SetBehavior(Behavior{Do: Crash}) })

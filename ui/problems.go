@@ -32,8 +32,8 @@ func problemsOf(snap *cluster.Snapshot, list []problems.Finding) (found []proble
 	return found
 }
 
-// addProblems adds the leader's list to the response about the current load. If there is none, as with an older leader,
-// the page shows the problems that were derived from the stored state for the cluster map. m may be nil.
+// addProblems adds the leader's list to the response about the current load. If there is none, the page
+// shows the problems that were derived from the stored state for the cluster map. m may be nil.
 func (l *Live) addProblems(ctx context.Context, m *moment, to *load) {
 	if list, err := read[[]problems.Finding](ctx, l, api.Problems.Path()); err == nil && m != nil {
 		to.Problems, to.MoreProblems = limited(problemsOf(m.snap, list), maxRows)

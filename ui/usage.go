@@ -3,14 +3,12 @@ package ui
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
@@ -97,9 +95,7 @@ func read[A any](ctx context.Context, l *Live, path string) (response A, err err
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	body, err := l.Open(ctx, path, http.Header{})
-	if apierror.NoSuchRoute.Caused(err) {
-		return response, errors.New("this manager or the leader runs an older miniswarm")
-	} else if err != nil {
+	if err != nil {
 		return response, err
 	}
 	defer body.Close()

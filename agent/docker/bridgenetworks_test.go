@@ -61,7 +61,8 @@ func TestGatewayModeAfterAnEngineUpgrade(t *testing.T) {
 func TestRootlessEngineWorksOnlyWithoutDataPlane(t *testing.T) {
 	e := fake.New()
 	e.SetInfo(func(i *system.Info) { i.SecurityOptions = []string{"name=rootless"} })
-	for gateway, want := range map[netip.Prefix]error{{}: nil, netip.MustParsePrefix("10.0.1.2/24"): engineclient.ErrRootless} {
+	for gateway, want := range map[netip.Prefix]error{{}: nil,
+		netip.MustParsePrefix("10.0.1.2/24"): engineclient.ErrRootless} {
 		_, err := bridges.NewNetworks(e, "node").Make(t.Context(), bridges.Bridge(swarm.Network{ID: "net"}, gateway))
 		if !errors.Is(err, want) {
 			t.Errorf("gateway %v: got %v, want %v", gateway, err, want)

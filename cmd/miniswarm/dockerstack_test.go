@@ -30,6 +30,9 @@ import (
 // randomOrder matches what depends on the order in which services are created. With Docker that order is random.
 var randomOrder = regexp.MustCompile(`(/services/)[^/]+/update.version=[0-9]+`)
 
+// ownLabels matches the service labels that Docker does not write. A change of them replaces no task.
+var ownLabels = regexp.MustCompile(`,"io\.miniswarm\.(expose|host-data|maybe-init)":"(\\.|[^"\\])*"`)
+
 // recorder passes requests on to a daemon and remembers what they write.
 type recorder struct {
 	mu     sync.Mutex
@@ -42,11 +45,12 @@ func (rec *recorder) ServeHTTP(w http.ResponseWriter, r *http.Request, to http.H
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	onlyAsks := r.URL.Path == "/miniswarm/check" || strings.HasPrefix(r.URL.Path, "/miniswarm/plan/")
+	onlyAsks := r.URL.Path == "/miniswarm/check" || strings.HasPrefix(r.URL.Path, "/miniswarm/plan/") ||
+		strings.HasSuffix(r.URL.Path, "/missing")
 	ofHistory := strings.HasPrefix(r.URL.Path, "/miniswarm/stacks/") // Docker has no releases
 	if r.Method != http.MethodGet && r.Method != http.MethodHead && !onlyAsks && !ofHistory {
 		var indented bytes.Buffer
-		if json.Indent(&indented, body, "", "  ") != nil {
+		if json.Indent(&indented, ownLabels.ReplaceAll(body, nil), "", "  ") != nil {
 			indented.Write(body)
 		}
 		rec.mu.Lock()
@@ -195,7 +199,8 @@ func TestDeployingAfterDockerChangesNothing(t *testing.T) {
 		inspect := []string{"service", "inspect", "--format", "{{json .Spec}}", "shop_web"}
 		_, before, _ := callAt(t, host, inspect...)
 		code, _, errs := callAt(t, host, args...)
-		if _, after, _ := callAt(t, host, inspect...); code != 0 || before == "" || after != before {
+		_, after, _ := callAt(t, host, inspect...)
+		if after = ownLabels.ReplaceAllString(after, ""); code != 0 || before == "" || after != before {
 			t.Errorf("%s: code %d, %s\n%s", files, code, errs, cmp.Diff(before, after))
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"path/filepath"
@@ -52,17 +53,12 @@ type fakeDaemon struct {
 	engine   *fake.Engine            // of all nodes; has the one container that every task is seen to have
 
 	unlockKey string
-	locked    bool // as after a restart
-	worker    bool // no manager runs here
-	newLeader bool // the leader has today's feature level
-	history   *fakeHistory
+	locked    bool     // as after a restart
+	worker    bool     // no manager runs here
+	notes     []string // of the last report of a release
 }
 
-// check responds as a leader without the route does, unless the leader is new.
 func (f *fakeDaemon) check(*http.Request) (any, error) {
-	if !f.newLeader {
-		return nil, refusal{http.StatusNotFound, "page not found"}
-	}
 	return api.CheckResponse{FeatureLevel: cluster.CurrentFeatureLevel}, nil
 }
 
@@ -147,6 +143,30 @@ type refusal struct {
 
 func (r refusal) Error() string { return r.text }
 
+func always(response any) func(*http.Request) (any, error) {
+	return func(*http.Request) (any, error) { return response, nil }
+}
+
+// checkImage responds that each image can be pulled, and that the nodes do not have it yet.
+func checkImage(r *http.Request) (any, error) {
+	if r.URL.Query().Has("on-all-nodes") {
+		return nil, refusal{http.StatusUnprocessableEntity, "a node lacks the image"}
+	}
+	return struct{}{}, nil
+}
+
+// bindSources responds for nodes that have all paths, and allow all services.
+func (f *fakeDaemon) bindSources(r *http.Request) (any, error) {
+	var req api.SourcesRequest
+	err := json.NewDecoder(r.Body).Decode(&req)
+	response := api.SourcesResponse{HostData: true}
+	for _, n := range f.nodes {
+		services := slices.Sorted(maps.Keys(req.Constraints))
+		response.Nodes = append(response.Nodes, api.NodeSources{ID: n.ID, Name: n.Description.Hostname, Services: services})
+	}
+	return response, err
+}
+
 func (f *fakeDaemon) routes() http.Handler {
 	mux := http.NewServeMux()
 	for pattern, h := range map[string]func(*http.Request) (any, error){
@@ -190,6 +210,13 @@ func (f *fakeDaemon) routes() http.Handler {
 		string(api.BeginRelease):               f.beginRelease,
 		string(api.ReportRelease):              f.reportRelease,
 		string(api.StackHistory):               f.stackHistory,
+		string(api.StackOutcome):               always(api.ReleaseOutcome{State: cluster.ReleaseSucceeded}),
+		string(api.FindCompose):                always(api.ComposeResponse{}),
+		string(api.RestoreCompose):             always([]api.RestoredProject{}),
+		string(api.ReturnVolumes):              always([]string{}),
+		string(api.BindSources):                f.bindSources,
+		string(api.Images):                     always([]api.Image{}),
+		string(api.CheckImage):                 checkImage,
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			f.mu.Lock()

@@ -325,17 +325,6 @@ func TestDeployRefusesBuildsThatCannotWork(t *testing.T) {
 	}
 }
 
-func TestImagesBesideAnOldManager(t *testing.T) {
-	p := newProject(t, "services: {web: {build: app, image: 'app:1'}}")
-	p.address = p.host()
-	if out, builds := p.deploy(t, 0); len(builds) > 0 || !strings.Contains(out, "older miniswarm") {
-		t.Errorf("built %q:\n%s", builds, out)
-	}
-	if out, builds := p.deploy(t, 1, "--build"); len(builds) > 0 || !strings.Contains(out, "upgrade the managers") {
-		t.Errorf("built %q:\n%s", builds, out)
-	}
-}
-
 func TestImageListSurvivesAnyPlatform(t *testing.T) {
 	p := newProject(t, "")
 	odd := swarm.Platform{OS: "a\nb", Architecture: strings.Repeat("c", 1<<20)}
@@ -374,7 +363,7 @@ func (p *project) intercept(t *testing.T, handled func(http.ResponseWriter, *htt
 
 func TestUnbuiltImageIsNamedOnce(t *testing.T) {
 	p := newProject(t, "services: {web: {build: app, image: 'app:1'}, api: {build: gone, image: 'app:1'}}")
-	p.change(func() { p.inRegistry, p.history = "app:1", &fakeHistory{} })
+	p.change(func() { p.inRegistry = "app:1" })
 	if out, _ := p.deploy(t, 0); strings.Count(out, "uses image") != 2 || strings.Count(out, "add --build") != 1 {
 		t.Errorf("the first deployment:\n%s", out)
 	}

@@ -60,8 +60,7 @@ func runInfo(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	return nil
 }
 
-// printLastBackup prints nothing if the leader does not respond or runs an older version, because the rest of "info"
-// must still work.
+// printLastBackup prints nothing if the leader does not respond, because the rest of "info" must still work.
 func printLastBackup(ctx context.Context, w io.Writer, cl *client.Client) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

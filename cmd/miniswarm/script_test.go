@@ -42,12 +42,6 @@ func TestScripts(t *testing.T) {
 		}
 		ts.Defer(func() { _ = os.RemoveAll(dir) })
 		f := startFake(t, dir)
-		f.mu.Lock()
-		f.newLeader = name == "domainflags"
-		if name == "compose_notes" {
-			f.history = &fakeHistory{}
-		}
-		f.mu.Unlock()
 		ts.Setenv("MINISWARM_HOST", "unix://"+f.socket)
 		ts.Setenv("HOME", dir)
 		return nil

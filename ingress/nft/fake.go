@@ -64,14 +64,6 @@ func (f *Fake) Disturbed() (bool, error) { return false, nil }
 // Disturbances returns 0, for the same reason.
 func (f *Fake) Disturbances() uint64 { return 0 }
 
-// Recall returns the peers of the table.
-func (f *Fake) Recall(ctx context.Context) ([]plan.PeerMark, error) {
-	if f.table == nil {
-		return nil, ctx.Err()
-	}
-	return slices.Clone(f.table.Peers), ctx.Err()
-}
-
 // Strangers returns nothing: the Fake has no VXLAN packets.
 func (f *Fake) Strangers() ([]netip.Addr, error) { return nil, nil }
 

@@ -258,24 +258,6 @@ func (t *Table) Disturbed() (bool, error) {
 // no longer reports such a change, although the change may have affected other tables too.
 func (t *Table) Disturbances() uint64 { return t.disturbances }
 
-// Recall returns the peers in the kernel's table, whichever process has written it.
-func (t *Table) Recall(ctx context.Context) ([]plan.PeerMark, error) {
-	if err := t.ready(ctx); err != nil {
-		return nil, err
-	}
-	exists, err := t.exists()
-	if err != nil || !exists {
-		return nil, err
-	}
-	sets, err := t.conn.GetSets(t.table)
-	if err != nil || !slices.ContainsFunc(sets, func(s *nftables.Set) bool { return s.Name == setPeers }) {
-		return nil, err
-	}
-	var peers []plan.PeerMark
-	err = readSet(t, setPeers, &peers, parsePeer)
-	return peers, err
-}
-
 func (t *Table) exists() (bool, error) {
 	return t.has(t.table)
 }

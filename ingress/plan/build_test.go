@@ -395,29 +395,6 @@ func patch(all []Route, c Change[Route]) []Route {
 
 func sortedRoutes(r []Route) []Route { return sorted(slices.Clone(r), compareRoute) }
 
-func TestRecallFindsWhatTheKernelHolds(t *testing.T) {
-	in := example()
-	want := map[string]Direct{
-		"node2": {Device: "eth0", MAC: MAC{2, 2}, Proven: true}, // it has a backend, routed to directly
-		"node3": {Device: "eth0", MAC: MAC{2, 3}},
-	}
-	s := build(t, in, nil)
-	for _, p := range in.Peers { // as 0.9 has left them
-		mark := MarkServing | markDirect | hostBits(p.Gateways[in.Networks[0].ID], in.Networks[0].Subnet)
-		s.Table.Peers = append(s.Table.Peers, PeerMark{Device: "eth0", MAC: want[p.ID].MAC, Mark: mark})
-	}
-	s.Routes = append(s.Routes,
-		Route{Table: MainTable, Dst: netip.MustParsePrefix("10.0.0.99/32"), Via: in.Peers[0].Underlay, Device: "eth0"})
-	if got := Recall(in, s.Table.Peers, s.Routes); !reflect.DeepEqual(got, want) {
-		t.Errorf("recalled %v, want %v", got, want)
-	}
-	in = example()
-	in.Networks = nil
-	if got := Recall(in, s.Table.Peers, s.Routes); len(got) != 0 {
-		t.Errorf("without an ingress network: %v", got)
-	}
-}
-
 // This measures one changed replica among 1000 services with 10 replicas each, on 100 nodes:
 //
 //	go test -run xxx -bench Build ./ingress/plan

@@ -37,8 +37,6 @@ type Input struct {
 	Held []string
 	// Queued are the held services that have no running replica. The node keeps the SYNs of their connections.
 	Queued []string
-	// Deprecated: ProbeKey has no effect.
-	ProbeKey []byte
 	// VXLANPort is the UDP port of the data path; zero means 4789, Swarm's default.
 	VXLANPort uint16
 	// UnderlayMTU is the smallest MTU of this machine's routes to its peers, or that of a narrow default route; 0 if it
@@ -64,8 +62,6 @@ type Node struct {
 	// Kept is set for a peer that is not Alive, but has replicas that can run nowhere else. They keep their traffic
 	// until pings have had no response for [Input.DownAfter]; then the mesh clears Kept.
 	Kept bool
-	// Deprecated: Direct has no effect. Packets between nodes always use VXLAN.
-	Direct *Direct
 	// WireGuard is what the node has announced for tunnels, or nil. It is never modified.
 	WireGuard *cluster.WireGuard
 	// TunnelAddr is the peer's address inside WireGuard. TunnelOnly is set if networks without encryption use the tunnel

@@ -184,8 +184,6 @@ type Base struct {
 	// BridgesFiltered is set if br_netfilter is enabled on all bridges with virtual IPs, so that their clients need no
 	// masquerading. Build leaves it to the caller, who knows the kernel.
 	BridgesFiltered bool
-	// Deprecated: BridgesExempt has no effect. Connections within a network always get MarkWithinNetwork.
-	BridgesExempt bool
 }
 
 // Loop is a connection by its two addresses, such as one that a node sends through this node to a replica on itself.

@@ -33,11 +33,9 @@ type SourcesResponse struct {
 	Nodes []NodeSources
 	// LostImages are those of the request that no manager has, as after a recovery.
 	LostImages []string `json:",omitempty"`
-	// Unsupported says why the cluster can neither keep files nor create directories yet.
-	Unsupported string `json:",omitempty"`
-	// PlacementGroups is set if all managers have that feature.
+	// Only commands of 0.10 read PlacementGroups; see [SourcesResponse.ForPreviousRelease].
 	PlacementGroups bool `json:",omitempty"`
-	// HostData is set if all nodes can treat host paths as volumes, and the caller may use host paths.
+	// HostData is set if the caller may use host paths, which a deploy key may not.
 	HostData bool `json:",omitempty"`
 	// Moves has the nodes that the requested volumes have left, by volume.
 	Moves map[string][]cluster.OutdatedVolume `json:",omitempty"`
@@ -50,8 +48,6 @@ type NodeSources struct {
 	Services []string
 	Drained  bool              `json:",omitempty"`
 	Allowed  cluster.Allowance `json:",omitzero"`
-	// Old is set if its version can neither receive files nor create directories.
-	Old bool `json:",omitempty"`
 	// Silent is set if the node has not responded. Otherwise it has all paths but the Missing ones.
 	Silent  bool     `json:",omitempty"`
 	Missing []string `json:",omitempty"`

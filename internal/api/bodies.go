@@ -30,23 +30,19 @@ type CheckRequest struct {
 type CheckResponse struct {
 	FeatureLevel cluster.FeatureLevel // the leader's
 	Problems     []Problem
-	// Baselines is set if all managers have [cluster.FeatureBaselines].
-	Baselines bool `json:",omitempty"`
-	// ImplicitData is set if all nodes pass anonymous volumes and writable files on to the next task.
-	ImplicitData bool `json:",omitempty"`
-	// InitServices is set if all managers have [cluster.FeatureInitServices].
-	InitServices bool `json:",omitempty"`
-	// HostPID is nil if a manager lacks [cluster.FeatureHostPID].
-	HostPID *HostPID `json:",omitempty"`
+	HostPID      HostPID
 	// Groups has the values of [cluster.LabelPlacementGroup], by the names of the services.
 	Groups map[string]string `json:",omitempty"`
+
+	// Only commands of 0.10 read these; see [CheckResponse.ForPreviousRelease].
+	Baselines, ImplicitData, InitServices bool `json:",omitempty"`
 }
 
 // HostPID says where the caller's services can have [cluster.LabelPID].
 type HostPID struct {
 	// Denied is set for a deploy key.
 	Denied bool `json:",omitempty"`
-	// Nodes has the ids of the nodes that support and allow it.
+	// Nodes has the ids of the nodes that allow it.
 	Nodes []string `json:",omitempty"`
 }
 
@@ -138,6 +134,4 @@ type NodeWarningsResponse struct {
 	Warnings []string
 	// Notes are advice that can wait.
 	Notes []string `json:",omitempty"`
-	// Losses name the data that a drain of an older node loses. The query "losses" asks for them instead.
-	Losses []string `json:",omitempty"`
 }

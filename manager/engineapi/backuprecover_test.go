@@ -15,7 +15,8 @@ import (
 
 func TestBackupRecoverRejoin(t *testing.T) {
 	t.Parallel()
-	s, err := NewServer(Config{Local: &fakeLocal{}, Engine: "unix://" + noEngine(t), Logger: slog.New(slog.DiscardHandler)})
+	s, err := NewServer(Config{Local: &fakeLocal{}, Engine: "unix://" + noEngine(t),
+		Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -74,10 +74,11 @@ func checkObjects(c Manager, w http.ResponseWriter, r *http.Request, req api.Che
 		}
 	}
 	httpapi.WriteJSON(w, http.StatusOK, api.CheckResponse{
-		Problems: check.problems, FeatureLevel: cluster.CurrentFeatureLevel, ImplicitData: true,
-		Baselines: true, Groups: check.groups,
-		InitServices: true, HostPID: hostPIDSupport(snap, r),
-	})
+		FeatureLevel: cluster.CurrentFeatureLevel,
+		Problems:     check.problems,
+		Groups:       check.groups,
+		HostPID:      hostPIDSupport(snap, r),
+	}.ForPreviousRelease())
 	return nil
 }
 
@@ -229,11 +230,11 @@ func objectNamed[T cluster.Object](snap *cluster.Snapshot, k cluster.Kind, name 
 }
 
 // hostPIDSupport returns [api.CheckResponse.HostPID]. It only informs the client: admission and the nodes decide.
-func hostPIDSupport(snap *cluster.Snapshot, r *http.Request) *api.HostPID {
+func hostPIDSupport(snap *cluster.Snapshot, r *http.Request) api.HostPID {
 	if restricted(r) {
-		return &api.HostPID{Denied: true}
+		return api.HostPID{Denied: true}
 	}
-	support := &api.HostPID{}
+	support := api.HostPID{}
 	for n := range snap.Nodes() {
 		if cluster.Allowed(n).Privileged {
 			support.Nodes = append(support.Nodes, n.ID)

@@ -29,10 +29,6 @@ import (
 // These endpoints serve dry runs: they apply a change to a world, a simulated copy of the cluster, run the real planner
 // on it, and report what would happen. A dry run is validated and authorized (admitted) like the real request.
 
-// ApplyPlan changes the services of a simulated world, with the defaults and the checks of the API. The world takes
-// over the specs in req.
-func ApplyPlan(w *simulate.World, req *dryrun.Request) error { return dryrun.ApplyTo(w, req) }
-
 const (
 	// maxDryRunSteps limits how far a dry run simulates.
 	maxDryRunSteps = 10_000

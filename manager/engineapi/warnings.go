@@ -18,10 +18,6 @@ func nodeWarnings(c Manager, w http.ResponseWriter, r *http.Request, req api.Pla
 	if err != nil {
 		return err
 	}
-	if r.URL.Query().Has("losses") {
-		losses := warnings.DrainLosses(r.Context(), c.Dial, snap, n)
-		return reply(w, http.StatusOK, api.NodeWarningsResponse{Warnings: []string{}, Losses: losses})
-	}
 	messages := append([]string{}, volumeplace.NodeWarnings(snap, n, req.Spec)...) // a list in JSON
 	notes := members.ActivationNotes(snap, n, req.Spec)
 	return reply(w, http.StatusOK, api.NodeWarningsResponse{Warnings: messages, Notes: notes})

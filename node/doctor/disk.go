@@ -122,7 +122,8 @@ func (m Machine) latency(ctx context.Context) problems.Finding {
 			err = f.Sync()
 		}
 		if err != nil {
-			return problems.Broken(check, "Free space on the disk. If the kernel's log (dmesg) shows disk errors, replace the disk.",
+			return problems.Broken(check,
+				"Free space on the disk. If the kernel's log (dmesg) shows disk errors, replace the disk.",
 				"cannot write to %s: %v", m.StateDir, err)
 		}
 		took = append(took, time.Since(began))

@@ -44,17 +44,20 @@ func (m Machine) engine(ctx context.Context) []problems.Finding {
 			"%q is not a valid Docker Engine address", m.EngineHost)}
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return []problems.Finding{problems.Broken(check, "1. "+timedcheck.Hint+" 2. If the machine is idle, read the engine's log "+
-			"('journalctl -u docker'), and restart the engine.",
+		return []problems.Finding{problems.Broken(check,
+			"1. "+timedcheck.Hint+" 2. If the machine is idle, read the engine's log "+
+				"('journalctl -u docker'), and restart the engine.",
 			"the Docker Engine at %s is overloaded or hangs: a request timed out after %s%s",
 			m.EngineHost, engineTimeout, timedcheck.Load())}
 	}
 	if err != nil {
 		reason := strings.TrimPrefix(err.Error(), engineclient.ErrUnavailable.Error()+": ") // which repeats the message
-		return []problems.Finding{problems.Broken(check, "1. Start it: 'systemctl start docker'. 2. If that fails, read its log: "+
-			"'journalctl -u docker'.", "the Docker Engine at %s is not responding: %s", m.EngineHost, reason)}
+		return []problems.Finding{problems.Broken(check,
+			"1. Start it: 'systemctl start docker'. 2. If that fails, read its log: "+
+				"'journalctl -u docker'.", "the Docker Engine at %s is not responding: %s", m.EngineHost, reason)}
 	}
-	out := []problems.Finding{problems.Good(check, "version %s, storage driver %s, cgroup v%s (%s), %s", info.ServerVersion, info.Driver,
+	out := []problems.Finding{problems.Good(check, "version %s, storage driver %s, cgroup v%s (%s), %s",
+		info.ServerVersion, info.Driver,
 		cmp.Or(info.CgroupVersion, "1"), info.CgroupDriver, liveRestore(info))}
 	if versions.LessThan(info.ServerVersion, oldestEngine) {
 		out = append(out, problems.Bad(check, "Upgrade it to "+oldestEngine+" or newer.",
@@ -65,16 +68,18 @@ func (m Machine) engine(ctx context.Context) []problems.Finding {
 			"the storage driver is vfs, which copies every image for every container"))
 	}
 	if !info.MemoryLimit { // no warning: a cluster that sets no limits is healthy, and doctor would always fail
-		out = append(out, problems.Note(check, "the engine cannot limit memory, so it ignores the memory limits of services; "+
-			"if you set any, add cgroup_enable=memory to the kernel's command line "+
-			"(/boot/firmware/cmdline.txt on Raspberry Pi OS), and reboot"))
+		out = append(out,
+			problems.Note(check, "the engine cannot limit memory, so it ignores the memory limits of services; "+
+				"if you set any, add cgroup_enable=memory to the kernel's command line "+
+				"(/boot/firmware/cmdline.txt on Raspberry Pi OS), and reboot"))
 	}
 	out = append(out, enginefit.Findings(info, m.EngineHost)...)
 	if m.DataPlane && engineclient.Rootless(info) {
-		out = append(out, problems.Broken(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to the socket "+
-			"of an engine that runs as root, or do without published ports and overlay networks: "+
-			"set MINISWARM_NO_DATA_PLANE=true. Then run 'miniswarm stop && miniswarm start'.",
-			"the engine is rootless, so published ports and overlay networks cannot reach its containers"))
+		out = append(out,
+			problems.Broken(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to the socket "+
+				"of an engine that runs as root, or do without published ports and overlay networks: "+
+				"set MINISWARM_NO_DATA_PLANE=true. Then run 'miniswarm stop && miniswarm start'.",
+				"the engine is rootless, so published ports and overlay networks cannot reach its containers"))
 	}
 	out = append(out, m.engineDisks(engineDirs(info, containerdConfig))...)
 	if enginefit.IsSnap(info) { // it always has its own mounts, whatever its systemd unit says
@@ -106,8 +111,9 @@ func (m Machine) mounts() []problems.Finding {
 	const check = "mounts"
 	path, ok := strings.CutPrefix(m.EngineHost, "unix://")
 	if !ok {
-		return []problems.Finding{problems.Bad(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to a unix socket "+
-			"such as unix:///var/run/docker.sock, then run 'miniswarm stop && miniswarm start'.",
+		return []problems.Finding{problems.Bad(check,
+			"In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to a unix socket "+
+				"such as unix:///var/run/docker.sock, then run 'miniswarm stop && miniswarm start'.",
 			"the engine at %s may be on another machine, where containers cannot get their secrets", m.EngineHost)}
 	}
 	pid, err := socketServer(path)
@@ -128,7 +134,8 @@ func (m Machine) mounts() []problems.Finding {
 			"and restart those that changed.",
 			"the engine (process %d) is in another mount namespace, so containers may not get their secrets", pid)}
 	}
-	return []problems.Finding{problems.Good(check, "the engine shares miniswarm's mounts, so containers can get their secrets")}
+	return []problems.Finding{problems.Good(check,
+		"the engine shares miniswarm's mounts, so containers can get their secrets")}
 }
 
 // socketServer returns the process that responds on the engine's socket, 0 if it is in another PID namespace.

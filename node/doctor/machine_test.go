@@ -22,7 +22,8 @@ import (
 // has looks for a finding. A finding that is not ok must come with a hint.
 func has(fs []problems.Finding, check string, level problems.Level, says string) bool {
 	return slices.ContainsFunc(fs, func(f problems.Finding) bool {
-		return f.Check == check && f.Level == level && strings.Contains(f.Says, says) && (level == problems.Ok) == (f.Cure == "")
+		return f.Check == check && f.Level == level && strings.Contains(f.Says, says) &&
+			(level == problems.Ok) == (f.Cure == "")
 	})
 }
 
@@ -44,7 +45,8 @@ func TestEngine(t *testing.T) {
 		says  string
 	}{
 		{"good", good, nil, problems.Ok, "version 28.5.2, storage driver overlay2, cgroup v2 (systemd), live-restore is on"},
-		{"stopped", system.Info{}, errors.New("connection refused"), problems.Failure, "is not responding: connection refused"},
+		{"stopped", system.Info{}, errors.New("connection refused"), problems.Failure,
+			"is not responding: connection refused"},
 		{"an old version", old, nil, problems.Warning, "19.03.1"},
 		{"the storage driver vfs", slow, nil, problems.Warning, "vfs"},
 		{"no memory controller", unlimited, nil, problems.Ok, "add cgroup_enable=memory"},
@@ -74,7 +76,8 @@ func TestSnapIsNamedInsteadOfItsMounts(t *testing.T) {
 		EngineHost: "tcp://nowhere:2375", // the check of mounts would warn
 		Engine:     func(context.Context) (system.Info, error) { return snap, nil },
 	}
-	if fs := m.engine(t.Context()); !has(fs, "engine", problems.Warning, "snap") || has(fs, "mounts", problems.Warning, "") {
+	if fs := m.engine(t.Context()); !has(fs, "engine", problems.Warning, "snap") ||
+		has(fs, "mounts", problems.Warning, "") {
 		t.Errorf("%+v", fs)
 	}
 }
@@ -163,7 +166,8 @@ func TestStateDirectory(t *testing.T) {
 
 func TestEngineDisk(t *testing.T) {
 	m := Machine{StateDir: t.TempDir(), EngineHost: "unix:///nowhere"}
-	if fs := m.engineDisk("/proc"); !has(fs, "engine disk", problems.Failure, "0.0 MiB free") { // /proc never has free space
+	if fs := m.engineDisk("/proc"); !has(fs, "engine disk", problems.Failure,
+		"0.0 MiB free") { // /proc never has free space
 		t.Errorf("%+v", fs)
 	}
 	for _, root := range []string{"", m.StateDir, "/none"} {
@@ -178,7 +182,8 @@ func TestEngineDisk(t *testing.T) {
 }
 
 func TestWorstFindingsComeFirst(t *testing.T) {
-	fs := []problems.Finding{problems.Good("a", "1"), problems.Bad("b", "x", "2"), problems.Broken("c", "x", "3"), problems.Bad("d", "x", "4"), problems.Good("e", "5")}
+	fs := []problems.Finding{problems.Good("a", "1"), problems.Bad("b", "x", "2"), problems.Broken("c", "x", "3"),
+		problems.Bad("d", "x", "4"), problems.Good("e", "5")}
 	problems.Sort(fs)
 	var order string
 	for _, f := range fs {
@@ -187,7 +192,8 @@ func TestWorstFindingsComeFirst(t *testing.T) {
 	if order != "cbdae" {
 		t.Error(order)
 	}
-	if problems.Worst(nil, fs[3:]) != problems.Ok || problems.Worst(fs[1:2], fs[3:]) != problems.Warning || problems.Worst(fs[3:], fs) != problems.Failure {
+	if problems.Worst(nil, fs[3:]) != problems.Ok || problems.Worst(fs[1:2], fs[3:]) != problems.Warning ||
+		problems.Worst(fs[3:], fs) != problems.Failure {
 		t.Error("worst")
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
@@ -40,7 +41,7 @@ func TestInitServicesHostPIDAndLongNames(t *testing.T) {
 	c.upgrade(t, "vm1", ignoresPID)
 	eventually(t, "the node has reported its new version", stepTimeout, func() error {
 		reply, err := daemonclient.Check(t.Context(), c.swarm("vm1"), api.CheckRequest{})
-		if err == nil && reply.HostPID == nil {
+		if err == nil && reply.FeatureLevel < cluster.CurrentFeatureLevel {
 			return errors.New("it counts as an old manager")
 		}
 		return err

@@ -45,8 +45,8 @@ func (e *Engine) ExecContainer(ctx context.Context, execID string) (string, erro
 	return c.container, nil
 }
 
-// Pass implements engineclient.Engine for the calls that run commands and copy files. A container has only one file: the
-// last archive that was copied into it.
+// Pass implements engineclient.Engine for the calls that run commands and copy files. A container has only one file:
+// the last archive that was copied into it.
 func (e *Engine) Pass(w http.ResponseWriter, r *http.Request) {
 	path := r.URL.Path
 	if strings.HasPrefix(path, "/v") {

@@ -237,7 +237,6 @@ var (
 	// Commands act on these, and word their own advice.
 	NoSuchRoute     = reasonLike("no-such-route", "", `page not found$`, "")
 	KeyMayNot       = reason("key-may-not", "", "is refused at", "")
-	NoHistory       = reason("no-history", "", "the history of a stack needs a newer miniswarm", "")
 	Overtaken       = reasonLike("overtaken", "", `was overtaken by release|has ended this deployment`, "")
 	NotFound        = reasonLike("not-found", "", `not found$`, "")
 	NameTaken       = reason("name-taken", "", "already exists", "")

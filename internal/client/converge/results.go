@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -18,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
@@ -26,8 +26,7 @@ import (
 )
 
 // This file polls the state of the services that a command waits for. The leader evaluates each rollout to a "result":
-// still in progress, succeeded or failed. Leaders before 0.6 cannot, so the client then runs the same evaluation
-// itself.
+// still in progress, succeeded or failed.
 
 // reconnectTimeout is how long a wait goes on without a leader.
 const reconnectTimeout = time.Minute
@@ -46,7 +45,7 @@ func AskLeader[T any](ctx context.Context, notice func(string), read func() (T, 
 			return response, nil
 		case ctx.Err() != nil:
 			return response, context.Cause(ctx)
-		case daemonclient.LacksRoute(err), time.Since(began) >= reconnectTimeout:
+		case apierror.NotGranted.Caused(err), time.Since(began) >= reconnectTimeout:
 			return response, fmt.Errorf("%w: %w", ErrUnknown, advice.FailedRead(err))
 		case attempt == 0:
 			notice("Waiting for the managers to respond.")
@@ -65,41 +64,33 @@ type state struct {
 	result  outcome.Result
 }
 
-// states returns the services that exist, by ID. For a leader before 0.6, it computes the results itself.
+// states returns the services that exist, by ID.
 func (w *Waiter) states(ctx context.Context, ids []string) (map[string]state, error) {
 	services, tasks, err := w.read(ctx, ids)
 	if err != nil || len(services) == 0 {
 		return nil, err
 	}
 	var results map[string]outcome.Result
-	if tasks != nil && !w.oldLeader {
+	if tasks != nil {
 		if results, err = w.results(ctx, slices.Sorted(maps.Keys(services))); err != nil {
 			return nil, err
 		}
 	}
 	states := make(map[string]state)
 	for id, svc := range services {
-		result := results[id]
-		if tasks != nil && w.oldLeader {
-			result = w.evaluate(ctx, svc, tasks[id])
-		}
-		states[id] = state{svc, tasks[id], result}
+		states[id] = state{svc, tasks[id], results[id]}
 	}
 	return states, nil
 }
 
-// results returns the leader's results by service ID. A leader before 0.6 has none.
+// results returns the leader's results by service ID.
 func (w *Waiter) results(ctx context.Context, ids []string) (map[string]outcome.Result, error) {
-	results, err := daemonclient.Read[map[string]outcome.Result](ctx, w.Client, api.Rollouts, url.Values{
+	return daemonclient.Read[map[string]outcome.Result](ctx, w.Client, api.Rollouts, url.Values{
 		"service":  ids,
 		"patient":  {strconv.FormatBool(timeout.IsSet(ctx))},
 		"rollback": {strconv.FormatBool(w.Rollback)},
 		"since":    {w.Since.Format(time.RFC3339Nano)},
 	})
-	if w.oldLeader = daemonclient.LacksRoute(err); w.oldLeader {
-		return nil, nil
-	}
-	return results, err
 }
 
 // read returns services and their up-to-date tasks, both by the service's id. tasks is nil if a service has gone.
@@ -134,14 +125,14 @@ func (w *Waiter) read(
 	return services, tasks, tasksErr
 }
 
-// evaluate computes a result as the leader would, from the data that Docker's API returns.
+// evaluate computes the result for some of a service's tasks, as a drain needs it, from
+// the data that Docker's API returns.
 func (w *Waiter) evaluate(ctx context.Context, svc swarm.Service, tasks []swarm.Task) outcome.Result {
 	r := outcome.Rollout{
 		Options: outcome.Options{Since: w.Since, FinalOnly: timeout.IsSet(ctx), Rollback: w.Rollback},
 		Now:     w.ClusterTime(ctx), Service: svc,
 	}
 	r.HistoryLimit = new(int64(0)) // it is unknown, and the wait must end with any
-	r.Dependencies = sync.OnceValue(func() outcome.Starts { return w.firstStarts(ctx, svc.ID, r.Now) })
 	for _, t := range tasks {
 		r.Tasks = append(r.Tasks, asStored(t))
 	}
@@ -156,25 +147,6 @@ func asStored(t swarm.Task) *cluster.Task {
 		delay = *p.Delay
 	}
 	return &cluster.Task{Task: t, AppliedAt: t.UpdatedAt, StartAfter: t.CreatedAt.Add(delay)}
-}
-
-// firstStarts returns when the command's other services were starting, if they have not failed.
-func (w *Waiter) firstStarts(ctx context.Context, except string, now time.Time) (starts outcome.Starts) {
-	failed := func(t swarm.Task) bool { return outcome.EndedEarly(t) && !t.CreatedAt.Before(w.Since) }
-	for _, id := range w.Written {
-		tasks, _ := tasklist.Get(ctx, w.Client, "service", id) // without them, the command gives up sooner
-		if id == except || slices.ContainsFunc(tasks, failed) {
-			continue
-		}
-		for _, t := range tasks {
-			if outcome.InProgress(t) {
-				starts = append(starts, outcome.Start{From: t.CreatedAt, Until: now})
-			} else if isRunning(t) {
-				starts = append(starts, outcome.Start{From: t.CreatedAt, Until: t.UpdatedAt})
-			}
-		}
-	}
-	return starts
 }
 
 // ClusterTime returns the time of the manager that the command talks to, or this machine's if it does not tell.

@@ -2,9 +2,11 @@ package converge
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -35,7 +37,7 @@ type storyDaemon struct {
 	began            time.Time
 	stories          map[string]timeline
 	lists            int
-	// rollouts serves the results. Without it, the daemon is a leader before 0.6.
+	// rollouts replaces the results that the stories lead to.
 	rollouts http.HandlerFunc
 }
 
@@ -88,9 +90,52 @@ func (d *storyDaemon) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintln(stdcopy.NewStdWriter(w, stdcopy.Stdout), "hello")
 	case r.URL.Path == api.Rollouts.Path() && d.rollouts != nil:
 		d.rollouts(w, r)
+	case r.URL.Path == api.Rollouts.Path():
+		_ = json.NewEncoder(w).Encode(d.results(r.URL.Query()))
 	default:
 		apierror.Write(w, apierror.New(http.StatusNotFound, "page not found"))
 	}
+}
+
+// results evaluates the stories as a leader does.
+func (d *storyDaemon) results(query url.Values) map[string]outcome.Result {
+	since, _ := time.Parse(time.RFC3339Nano, query.Get("since"))
+	options := outcome.Options{
+		Since: since, FinalOnly: query.Get("patient") == "true", Rollback: query.Get("rollback") == "true",
+	}
+	results := make(map[string]outcome.Result)
+	for _, id := range query["service"] {
+		svc, tasks, err := d.read(id)
+		if err != nil {
+			continue
+		}
+		r := outcome.Rollout{Options: options, Now: time.Now(), Service: svc, HistoryLimit: new(int64(0))}
+		r.Dependencies = func() outcome.Starts { return d.firstStarts(id, since) }
+		for _, t := range tasks {
+			r.Tasks = append(r.Tasks, asStored(t))
+		}
+		results[id] = outcome.Evaluate(r)
+	}
+	return results
+}
+
+// firstStarts returns when the other services were starting, if they have not failed.
+func (d *storyDaemon) firstStarts(except string, since time.Time) (starts outcome.Starts) {
+	failed := func(t swarm.Task) bool { return outcome.EndedEarly(t) && !t.CreatedAt.Before(since) }
+	for id := range d.stories {
+		_, tasks, _ := d.read(id)
+		if id == except || slices.ContainsFunc(tasks, failed) {
+			continue
+		}
+		for _, t := range tasks {
+			if outcome.InProgress(t) {
+				starts = append(starts, outcome.Start{From: t.CreatedAt, Until: time.Now()})
+			} else if isRunning(t) {
+				starts = append(starts, outcome.Start{From: t.CreatedAt, Until: t.UpdatedAt})
+			}
+		}
+	}
+	return starts
 }
 
 func startRollout(t *testing.T, stories map[string]timeline) (*Rollout, *storyDaemon, *strings.Builder) {

@@ -25,7 +25,7 @@ func (w Waiter) nodeWarnings(ctx context.Context, id string) api.WarningsRespons
 	}
 	response, err := daemonclient.Read[api.WarningsResponse](ctx, w.Client, api.ServiceWarnings, query, id)
 	if err != nil {
-		return api.WarningsResponse{} // the change has succeeded all the same, and earlier releases have no such page
+		return api.WarningsResponse{} // the change has succeeded all the same
 	}
 	return response
 }

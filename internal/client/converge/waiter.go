@@ -41,8 +41,6 @@ type Waiter struct {
 	// Shown has the hints that the command has printed, and is shared by its waiters. If it is nil, hints are repeated.
 	Shown map[string]bool
 
-	// oldLeader is set once a leader has not known the route for results.
-	oldLeader bool
 	// clockOffset is how far the cluster's clock is ahead, nil until that is needed.
 	clockOffset *time.Duration
 	// stops has the replicas that were stopping at stopsRead.

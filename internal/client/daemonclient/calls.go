@@ -11,7 +11,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // This file has the CLI's typed wrappers for miniswarm's own API routes. Package api documents their bodies.
@@ -76,13 +75,6 @@ func SetContent(
 	return call[api.ContentResponse](ctx, cl, route.Method(), route.Path(name), req, "new content")
 }
 
-// DrainLosses says which replicas lose anonymous volumes or writable files if a node is drained.
-func DrainLosses(ctx context.Context, cl client.APIClient, node string) ([]string, error) {
-	response, err := call[api.NodeWarningsResponse](ctx, cl, api.NodeWarnings.Method(),
-		api.NodeWarnings.Path()+"?losses=1", api.PlannedNode{ID: node}, "")
-	return response.Losses, err
-}
-
 // DrainImages makes the nodes that would take over a node's replicas pull their images.
 func DrainImages(ctx context.Context, cl client.APIClient, node api.PlannedNode) (api.DrainImagesResponse, error) {
 	return call[api.DrainImagesResponse](ctx, cl, api.DrainImages.Method(), api.DrainImages.Path(), node, "")
@@ -122,10 +114,4 @@ func RestoreCompose(ctx context.Context, cl client.APIClient, stack string, req 
 	[]api.RestoredProject, error,
 ) {
 	return call[[]api.RestoredProject](ctx, cl, api.RestoreCompose.Method(), api.RestoreCompose.URL(nil, stack), req, "")
-}
-
-// LacksRoute reports whether an error may come from a daemon that is too old for the request. Such a daemon denies the
-// request to a deploy key.
-func LacksRoute(err error) bool {
-	return apierror.NoSuchRoute.Caused(err) || apierror.NotGranted.Caused(err)
 }

@@ -37,7 +37,7 @@ func ParallelRequests(host string) int {
 }
 
 // CheckStackAccess returns the refusal for a deploy key or read-only key that may not deploy a stack, or not remove it.
-// Such keys come by ssh. Other errors, such as those of an older daemon, are left to the command's own requests.
+// Such keys come by ssh. Other errors are left to the command's own requests.
 func CheckStackAccess(ctx context.Context, cl client.APIClient, host, stack string, remove bool) error {
 	if !isSSH(host) {
 		return nil

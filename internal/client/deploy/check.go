@@ -26,8 +26,7 @@ import (
 )
 
 // This file has the preflight check of "stack deploy": the leader validates all specs without storing them, and each
-// problem is reported with its position in the Compose file. The functions named lost... find settings that a leader
-// with an older miniswarm would silently ignore.
+// problem is reported with its position in the Compose file.
 
 // addProblems turns the problems that would abort the deployment halfway into refusals.
 func (p *planner) addProblems() {
@@ -42,16 +41,6 @@ func (p *planner) addProblems() {
 			p.addNote(note{prefix: prefix, subject: problem.Name, text: problem.Message})
 		}
 	}
-}
-
-// lostSettings names the settings that the leader is too old for.
-func (f *facts) lostSettings() (problems []api.Problem) {
-	for _, spec := range f.declared {
-		if err := checkLeaderLevel(f.leader.FeatureLevel, cluster.FeatureOf(&spec)); err != nil {
-			problems = append(problems, api.Problem{Kind: "service", Name: spec.Name, Message: err.Error()})
-		}
-	}
-	return problems
 }
 
 // The daemon's limits for the request that creates one object, and for the check of all services.
@@ -124,13 +113,8 @@ func (d *deployment) checkWithLeader(ctx context.Context) error {
 			return fmt.Errorf("%s: services: the definitions total more than %d MiB; split the stack",
 				d.stack.Position("services"), maxCheckBytes>>20)
 		}
-		if !d.hasCheck {
-			break
-		}
 		// The leader may have changed during a build.
-		if d.leader, err = daemonclient.Check(ctx, d.env.Client(), req); hasStatus(err, http.StatusNotFound) {
-			break
-		} else if err != nil {
+		if d.leader, err = daemonclient.Check(ctx, d.env.Client(), req); err != nil {
 			return fmt.Errorf("cannot check the stack: %w", advice.FailedRead(err))
 		}
 		problems = append(problems, d.leader.Problems...)
@@ -266,8 +250,6 @@ func checkImage(
 		return nil, response.Close()
 	case refused && refusal.Status == http.StatusUnprocessableEntity:
 		return refusal, nil
-	case refused && refusal.Status == http.StatusNotFound: // an earlier release has no such check
-		return nil, nil
 	}
 	return nil, fmt.Errorf("cannot check whether image %s exists: %w", query.Get("image"), advice.FailedRead(err))
 }

@@ -12,12 +12,8 @@ import (
 )
 
 // withExposedPorts stores the ports of a service's Compose key "expose" and its published HTTP ports in a label, for
-// the readiness probes of new replicas. The label is set only if all managers know it: an older leader would refuse a
-// deploy key's changes of the service.
+// the readiness probes of new replicas.
 func (f *facts) withExposedPorts(spec swarm.ServiceSpec) swarm.ServiceSpec {
-	if !f.leader.Baselines {
-		return spec
-	}
 	var ports []string
 	for _, port := range compose.ExposedPorts(f.stack, f.key(spec.Name)) {
 		ports = append(ports, strconv.Itoa(port))

@@ -27,11 +27,9 @@ type facts struct {
 	declared []swarm.ServiceSpec
 	specs    *compose.Specs
 
-	// leader has the features of the cluster, and apiVersion is that of the manager's engine.
+	// leader is the leader's last response to a check, and apiVersion is that of the manager's engine.
 	leader     api.CheckResponse
 	apiVersion string
-	// hasCheck is unset for a leader that checks each object only when it is created.
-	hasCheck bool
 	// isSingleNode and hasTraefik are looked up only if advice on a reverse proxy depends on them.
 	isSingleNode, hasTraefik bool
 

@@ -2,9 +2,7 @@ package deploy
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"sync"
 
@@ -94,20 +92,15 @@ func (d *deployment) readStack(ctx context.Context) error {
 	return d.readTasks(ctx, func(spec swarm.ServiceSpec) bool { return d.mayBeInit(spec) || d.beginsHostPID(spec) })
 }
 
-// readFeatures sends an empty check: a daemon without the route may close the connection during a large one.
+// readFeatures sends an empty check, whose response has the leader's level.
 func (d *deployment) readFeatures(ctx context.Context) (err error) {
 	d.leader, err = daemonclient.Check(ctx, d.env.Client(), api.CheckRequest{})
-	if err != nil && !hasStatus(err, http.StatusNotFound) {
+	if err != nil {
 		return fmt.Errorf("cannot check the stack: %w", advice.FailedRead(err))
 	}
-	d.hasCheck, d.apiVersion = err == nil, d.env.Client().ClientVersion()
+	d.apiVersion = d.env.Client().ClientVersion()
 	d.deployed, d.oldNames = d.renamed()
 	return nil
-}
-
-func hasStatus(err error, status int) bool {
-	refusal, ok := errors.AsType[*daemonclient.RefusalError](err)
-	return ok && refusal.Status == status
 }
 
 func (d *deployment) readServices(ctx context.Context) error {

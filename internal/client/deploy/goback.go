@@ -30,7 +30,7 @@ func FinishRemoval(ctx context.Context, cl client.APIClient, stack string) (retu
 		return nil, nil, err
 	}
 	restored, err := daemonclient.RestoreCompose(ctx, cl, stack, api.RestoreComposeRequest{})
-	if err != nil && !daemonclient.LacksRoute(err) {
+	if err != nil {
 		return returned, nil, fmt.Errorf("cannot finish the removal of stack %s: %w", stack, err)
 	}
 	for _, p := range restored {
@@ -76,7 +76,7 @@ func returnVolumes(ctx context.Context, cl client.APIClient, stack string, kept 
 		return nil, err
 	}
 	returned, err := daemonclient.Read[[]string](ctx, cl, api.ReturnVolumes, nil, stack)
-	if err != nil && !daemonclient.LacksRoute(err) {
+	if err != nil {
 		return nil, fmt.Errorf("cannot finish the removal of stack %s: %w", stack, err)
 	}
 	return returned, nil
@@ -132,7 +132,7 @@ func (d *deployment) goBack(ctx context.Context, p plan) error {
 	}
 	req := d.startRequest(project)
 	restored, err := daemonclient.RestoreCompose(ctx, cl, d.name, req)
-	if err != nil && !daemonclient.LacksRoute(err) {
+	if err != nil {
 		return err
 	}
 	for _, r := range restored {
@@ -140,7 +140,7 @@ func (d *deployment) goBack(ctx context.Context, p plan) error {
 			return errors.New(r.Problem)
 		}
 	}
-	// A node without a result may have stopped nothing, or be unreachable or too old.
+	// A node without a result may have stopped nothing, or be unreachable.
 	found, err := daemonclient.FindCompose(ctx, cl, d.name, api.ComposeQuery{Names: []string{project.Name}})
 	if err != nil {
 		return err

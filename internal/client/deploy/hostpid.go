@@ -37,15 +37,13 @@ func (p *planner) checkHostPID() {
 
 // hostPIDObstacle returns why a service with these tasks does not get "pid: host", or "". A new service gets it even if
 // no node allows it, and then waits like a privileged one.
-func hostPIDObstacle(support *api.HostPID, deployed bool, tasks []swarm.Task) string {
+func hostPIDObstacle(support api.HostPID, deployed bool, tasks []swarm.Task) string {
 	wouldMove := func(t swarm.Task) bool { return t.NodeID != "" && !slices.Contains(support.Nodes, t.NodeID) }
 	switch {
-	case support == nil:
-		return "it needs miniswarm 0.7 or later on every manager; upgrade them, and deploy again"
 	case support.Denied:
 		return "deploy keys may not use the host's PID namespace; ask an administrator to deploy the stack"
 	case deployed && (len(support.Nodes) == 0 || slices.ContainsFunc(tasks, wouldMove)):
-		return "each node that runs the service needs miniswarm 0.7 or later and must allow it; " +
+		return "each node that runs the service must allow it; " +
 			"run 'miniswarm node update --allow privileged NODE', and deploy again"
 	}
 	return ""

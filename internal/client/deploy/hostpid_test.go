@@ -10,17 +10,16 @@ import (
 )
 
 func TestHostPIDObstacle(t *testing.T) {
-	onA := &api.HostPID{Nodes: []string{"a"}}
+	onA := api.HostPID{Nodes: []string{"a"}}
 	for name, c := range map[string]struct {
-		support  *api.HostPID
+		support  api.HostPID
 		deployed bool
 		tasks    []swarm.Task
 		want     string
 	}{
-		"an old manager":         {want: "every manager"},
-		"a deploy key":           {support: &api.HostPID{Denied: true}, want: "deploy keys"},
-		"a new service":          {support: &api.HostPID{}},
-		"no node allows it":      {&api.HostPID{}, true, nil, "--allow privileged"},
+		"a deploy key":           {support: api.HostPID{Denied: true}, want: "deploy keys"},
+		"a new service":          {support: api.HostPID{}},
+		"no node allows it":      {api.HostPID{}, true, nil, "--allow privileged"},
 		"a task would move":      {onA, true, []swarm.Task{{NodeID: "a"}, {NodeID: "b"}}, "--allow privileged"},
 		"all its nodes allow it": {onA, true, []swarm.Task{{NodeID: "a"}, {}}, ""},
 	} {

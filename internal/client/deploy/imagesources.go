@@ -3,7 +3,6 @@ package deploy
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -35,10 +34,7 @@ type imageSources struct {
 func querySources(ctx context.Context, d *deployment) (*imageSources, error) {
 	s := &imageSources{d: d}
 	var err error
-	if s.stored, err = imagebuild.Stored(ctx, d.env.Client()); errors.Is(err, imagebuild.ErrOldManager) {
-		s.refusal = err
-		return s, nil
-	} else if err != nil {
+	if s.stored, err = daemonclient.Images(ctx, d.env.Client()); err != nil {
 		return nil, fmt.Errorf("cannot list the images of the cluster: %w", err)
 	}
 	_, s.refusal = daemonclient.NewPush(d.env.Client()).Missing(ctx) // better now than after a long build

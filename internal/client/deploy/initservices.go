@@ -11,10 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
-// mayBeInit reports whether a service gets the label of withInitLabel. All managers must know it: an older leader would
-// restart a task that the command counts as finished.
+// mayBeInit reports whether a service gets the label of withInitLabel.
 func (f *facts) mayBeInit(spec swarm.ServiceSpec) bool {
-	return f.leader.InitServices && compose.MayBeInit(f.stack, f.key(spec.Name))
+	return compose.MayBeInit(f.stack, f.key(spec.Name))
 }
 
 // withInitLabel lets a service stay stopped if it turns out to be an init service, which runs once and exits with 0.

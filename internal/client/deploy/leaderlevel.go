@@ -30,3 +30,13 @@ func RequireLeader(ctx context.Context, cl client.APIClient) error {
 	}
 	return checkLeaderLevel(response.FeatureLevel, cluster.Feature{})
 }
+
+// lostSettings names the settings that the leader is too old for.
+func (f *facts) lostSettings() (problems []api.Problem) {
+	for _, spec := range f.declared {
+		if err := checkLeaderLevel(f.leader.FeatureLevel, cluster.FeatureOf(&spec)); err != nil {
+			problems = append(problems, api.Problem{Kind: "service", Name: spec.Name, Message: err.Error()})
+		}
+	}
+	return problems
+}

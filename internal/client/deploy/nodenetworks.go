@@ -38,7 +38,7 @@ func (d *deployment) readNodeNetworks(ctx context.Context) error {
 		return nil
 	}
 	response, err := daemonclient.BindSources(ctx, d.env.Client(), q)
-	if err != nil && !daemonclient.LacksRoute(err) {
+	if err != nil {
 		return fmt.Errorf("cannot ask the nodes for the external networks: %w", advice.FailedRead(err))
 	}
 	d.networkNodes = response.Nodes

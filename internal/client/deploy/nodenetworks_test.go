@@ -25,7 +25,7 @@ func TestNodeOfBridgeNetwork(t *testing.T) {
 		"several":              {vm1: has, vm2: has, want: "node.hostname==NODE"},
 		"settled":              {vm1: has, vm2: has, excluded: "vm1", want: "runs on vm2"},
 		"excluded":             {vm1: has, vm2: lacks, excluded: "vm1", want: "is a bridge on vm1"},
-		"unchecked":            {vm1: lacks, want: "older than 0.9: vm2"},
+		"unchecked":            {vm1: lacks, want: "unreachable: vm2"},
 		"macvlan":              {vm1: networks{"proxy": "macvlan"}, want: "driver macvlan on vm1"},
 		"stays":                {vm1: has, vm2: has, home: "vm2", want: "runs on vm2"},
 		"home down":            {vm1: has, home: "vm2", want: "runs on vm2"},

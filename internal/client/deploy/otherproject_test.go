@@ -25,7 +25,7 @@ func deploymentAfter(t *testing.T, earlier *deployment, dir, file string) *deplo
 	if d.specs, err = stack.Specs(d.name); err != nil {
 		t.Fatal(err)
 	}
-	d.declared, d.hasCheck, d.leader = d.specs.Services, true, shopFacts(t, dir).leader
+	d.declared, d.leader = d.specs.Services, shopFacts(t, dir).leader
 	var known []string
 	if earlier != nil {
 		known = earlier.release.notes.current

@@ -47,10 +47,6 @@ func (r *release) waiter(ctx context.Context) converge.Waiter {
 
 // awaitOutcome waits until the leader has decided about a release whose services have become ready.
 func (r *release) awaitOutcome(ctx context.Context, rollout *converge.Rollout) error {
-	if r.id == "" {
-		r.warnOfOldLeader(ctx)
-		return nil
-	}
 	query := url.Values{"patient": {strconv.FormatBool(timeout.IsSet(ctx))}}
 	read := func() (api.ReleaseOutcome, error) {
 		return daemonclient.Read[api.ReleaseOutcome](ctx, r.env.Client(), api.StackOutcome, query, r.stack, r.id)
@@ -59,9 +55,6 @@ func (r *release) awaitOutcome(ctx context.Context, rollout *converge.Rollout) e
 	for {
 		result, err := converge.AskLeader(ctx, func(text string) { fmt.Fprintln(r.env.Err(), text) }, read)
 		switch {
-		case daemonclient.LacksRoute(err) && r.outcome.State == "": // otherwise a previous leader was still checking
-			r.warnOfOldLeader(ctx)
-			return nil
 		case errors.Is(err, timeout.ErrExpired):
 			if r.outcome.ServiceID == "" {
 				err = fmt.Errorf("%w: %s", err, cmp.Or(r.outcome.Reason, "the release is not yet checked"))
@@ -134,18 +127,8 @@ func (r *release) awaitFailureAction(ctx context.Context, failure error) error {
 	return failure
 }
 
-func (r *release) warnOfOldLeader(ctx context.Context) {
-	services, err := r.env.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: filterOf(r.stack)})
-	hasDomain := func(s swarm.Service) bool { return cluster.HasDomain(s.Spec.Labels) }
-	if err != nil || slices.ContainsFunc(services, hasDomain) {
-		fmt.Fprintf(r.env.Err(), "Warning: the domains of stack %s went unchecked: a manager runs an older "+
-			"miniswarm; upgrade miniswarm on the managers\n", r.stack)
-	}
-}
-
 // checkUnchanged returns an error if a command has had nothing to change, and the newest release still breaks a domain.
 func (r *release) checkUnchanged(ctx context.Context) error {
-	// Older leaders cannot probe. domainStatus then says nothing either.
 	responses, _ := daemonclient.Read[[]api.DomainResponse](ctx, r.env.Client(), api.ProbeStack, nil, r.stack)
 	for _, a := range responses {
 		if a.Status != outcome.NotProbed && outcome.Worse(a.Expected, a.Status) {

@@ -54,8 +54,7 @@ func (c *servedEnv) Waiter() converge.Waiter {
 func TestHowADeploymentEnds(t *testing.T) {
 	const (
 		failed, succeeded, unknown = cluster.ReleaseFailed, cluster.ReleaseSucceeded, cluster.ReleaseInterrupted
-		waits, oldLeader, noLeader = cluster.ReleaseRollingOut, "old leader", "no leader"
-		oldLeaderToKey             = "old leader, to a deploy key"
+		waits, noLeader, revoked   = cluster.ReleaseRollingOut, "no leader", "the key is refused"
 		cause                      = "shop.test returns 500"
 	)
 	type states = []cluster.ReleaseState
@@ -66,16 +65,14 @@ func TestHowADeploymentEnds(t *testing.T) {
 		reported      cluster.ReleaseState
 		once          string
 	}{
-		"election":      {responses: states{waits, noLeader, succeeded}, ok: true, reported: succeeded, once: "Waiting"},
-		"old leader":    {responses: states{oldLeader}, ok: true, reported: succeeded, once: "went unchecked"},
-		"deploy key":    {responses: states{oldLeaderToKey}, ok: true, reported: succeeded, once: "went unchecked"},
-		"old successor": {responses: states{waits, oldLeader}, reported: unknown, once: "cannot tell"},
-		"no quorum":     {responses: states{noLeader}, rollsBack: true, reported: unknown, once: "not be rolled back"},
-		"Ctrl-C":        {responses: states{waits}, reported: unknown, once: "The deployment continues"},
-		"timeout":       {responses: states{waits}, limit: 3 * time.Second, reported: failed, once: "after 3s: " + cause},
-		"broken":        {responses: states{waits, failed}, reported: failed, once: cause},
-		"no way back":   {responses: states{waits, failed}, rollsBack: true, reported: failed, once: cause},
-		"removed":       {responses: states{cluster.ReleaseSuperseded}, reported: succeeded, once: "removed stack"},
+		"election":    {responses: states{waits, noLeader, succeeded}, ok: true, reported: succeeded, once: "Waiting"},
+		"refused key": {responses: states{waits, revoked}, reported: unknown, once: "cannot tell"},
+		"no quorum":   {responses: states{noLeader}, rollsBack: true, reported: unknown, once: "not be rolled back"},
+		"Ctrl-C":      {responses: states{waits}, reported: unknown, once: "The deployment continues"},
+		"timeout":     {responses: states{waits}, limit: 3 * time.Second, reported: failed, once: "after 3s: " + cause},
+		"broken":      {responses: states{waits, failed}, reported: failed, once: cause},
+		"no way back": {responses: states{waits, failed}, rollsBack: true, reported: failed, once: cause},
+		"removed":     {responses: states{cluster.ReleaseSuperseded}, reported: succeeded, once: "removed stack"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var mu sync.Mutex
@@ -93,9 +90,7 @@ func TestHowADeploymentEnds(t *testing.T) {
 					state, c.responses = c.responses[0], c.responses[min(1, len(c.responses)-1):]
 				}
 				switch state {
-				case oldLeader:
-					apierror.Write(w, apierror.New(http.StatusNotFound, "page not found"))
-				case oldLeaderToKey:
+				case revoked:
 					apierror.Write(w, routes.Refusal(&cluster.Grant{Name: "ci"}, r))
 				case noLeader:
 					apierror.Write(w, apierror.Unavailable("no leader"))

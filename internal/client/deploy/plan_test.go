@@ -49,7 +49,7 @@ func shopFacts(t *testing.T, dir string) *facts {
 	return &facts{
 		Options: Options{ResolveImage: "changed", Prune: true}, name: "shop", stack: stack,
 		waves: [][]string{{"db"}, {"web"}}, specs: specs(), declared: specs().Services,
-		leader:   api.CheckResponse{FeatureLevel: cluster.CurrentFeatureLevel, Baselines: true, InitServices: true},
+		leader:   api.CheckResponse{FeatureLevel: cluster.CurrentFeatureLevel},
 		deployed: map[string]swarm.Service{"shop_db": {ID: "db", Spec: db}, "shop_former": {ID: "former"}},
 		objects:  map[objectName]storedObject{{"secret", "token"}: {id: "token"}},
 	}
@@ -155,7 +155,7 @@ func TestTakeoverChangesNoImageVersion(t *testing.T) {
 func TestKeysThatWouldBeLostAreRefused(t *testing.T) {
 	for want, edit := range map[string]func(*facts, *swarm.ContainerSpec){
 		"services.db.pid: deploy keys may not": func(f *facts, c *swarm.ContainerSpec) {
-			f.leader.HostPID, c.Labels[cluster.LabelPID] = &api.HostPID{Denied: true}, "host"
+			f.leader.HostPID, c.Labels[cluster.LabelPID] = api.HostPID{Denied: true}, "host"
 		},
 		"services.db.oom_score_adj: needs Docker Engine 27": func(f *facts, c *swarm.ContainerSpec) {
 			f.apiVersion, c.OomScoreAdj = "1.45", 1

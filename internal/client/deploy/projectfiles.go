@@ -3,10 +3,8 @@ package deploy
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"path"
 	"slices"
 	"strings"
@@ -40,17 +38,8 @@ func (d *deployment) placeFiles(ctx context.Context) error {
 		return nil
 	}
 	nodes, err := daemonclient.BindSources(ctx, d.env.Client(), project.Question())
-	if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {
-		if d.SendFiles {
-			return errors.New("--send-files needs a newer miniswarm on the managers; upgrade them to 0.3 or later")
-		}
-		return nil // an earlier release has only bind mounts
-	}
 	if err != nil {
 		return fmt.Errorf("cannot ask the nodes for the sources of bind mounts: %w", advice.FailedRead(err))
-	}
-	if d.SendFiles && nodes.Unsupported != "" {
-		return fmt.Errorf("cannot use --send-files: %s", nodes.Unsupported)
 	}
 	plan := project.Decide(nodes)
 	if err := plan.Examine(func(q api.SourcesRequest) (api.SourcesResponse, error) {

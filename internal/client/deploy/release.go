@@ -69,9 +69,6 @@ func (r *release) record(ctx context.Context, d *deployment, deploy func(context
 	if err := r.begin(ctx, beginRequest(d)); err != nil {
 		return advice.Add(err, "%s", d.leftBehind())
 	}
-	if r.id == "" {
-		return deploy(ctx)
-	}
 	report, err := r.run(ctx, d.Detach, deploy)
 	switch {
 	case r.overtakenBy != 0, apierror.Overtaken.Caused(err): // the stack is another command's now
@@ -165,16 +162,9 @@ func (f *facts) awaitedMigrations() (names []string) {
 	return names
 }
 
-// begin leaves the release without an id if a manager is too old for a history.
 func (r *release) begin(ctx context.Context, req api.BeginRequest) error {
 	begun, err := daemonclient.BeginRelease(ctx, r.env.Client(), r.stack, req)
-	isOld := apierror.NoSuchRoute.Caused(err) || apierror.NoHistory.Caused(err)
-	switch {
-	case isOld && r.rollsBack:
-		return fmt.Errorf("cannot use --rollback-on-failure: %w", err)
-	case isOld:
-		fmt.Fprintf(r.env.Err(), "This deployment is not recorded for 'stack rollback': %v\n", err)
-	case err != nil:
+	if err != nil {
 		return fmt.Errorf("cannot record the deployment in the history of stack %s: %w", r.stack, err)
 	}
 	r.id, r.number, r.since = begun.ID, begun.Number, begun.Time

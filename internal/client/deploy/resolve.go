@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/client/imagebuild"
 	"github.com/miniswarm/miniswarm/internal/image/imagepin"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
@@ -40,8 +40,8 @@ func (f *facts) keepsTag(spec swarm.ServiceSpec) bool {
 
 // findPushed lists the cluster's images: a pull policy must not hide a push, nor a push an image of a registry.
 func (d *deployment) findPushed(ctx context.Context) (err error) {
-	d.clusterImages, err = imagebuild.Stored(ctx, d.env.Client())
-	if err != nil && !errors.Is(err, imagebuild.ErrOldManager) {
+	d.clusterImages, err = daemonclient.Images(ctx, d.env.Client())
+	if err != nil {
 		return fmt.Errorf("cannot list the cluster's images: %w", err)
 	}
 	return nil

@@ -3,7 +3,6 @@ package deploy
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"path"
@@ -40,11 +39,9 @@ func (d *deployment) findCompose(ctx context.Context) (await func(context.Contex
 	})
 	return func(ctx context.Context) error {
 		switch err := g.Wait(); {
-		case d.TakeOver && hasStatus(err, http.StatusNotFound):
-			return errors.New("--take-over needs miniswarm 0.8 or later on all nodes; upgrade them")
 		case d.TakeOver && err != nil:
 			return advice.FailedRead(err)
-		case err != nil && !daemonclient.LacksRoute(err):
+		case err != nil:
 			return fmt.Errorf("cannot check whether the project runs under Docker Compose: %w", advice.FailedRead(err))
 		}
 		if d.underCompose = found; !d.takeoverFacts().NeedsNodes() {

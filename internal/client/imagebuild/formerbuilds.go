@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/access/caller"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
 
 // This file implements build cleanup: it removes from the user's Docker the images of earlier deployments that newer
@@ -189,7 +190,7 @@ func pairs(out []byte) iter.Seq2[string, string] {
 // cannot be removed, for example because a container uses it, keeps its mark for the next deployment.
 func (p Pusher) RemoveFormerBuilds(ctx context.Context) {
 	local := listTags(ctx) // first, because another deployment marks its builds after their push
-	stored, err := Stored(ctx, p.Env.Client())
+	stored, err := daemonclient.Images(ctx, p.Env.Client())
 	if err != nil {
 		return
 	}

@@ -3,34 +3,14 @@
 package imagebuild
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
 	"github.com/distribution/reference"
-	"github.com/docker/docker/client"
 
 	"github.com/docker/go-units"
-
-	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
-
-// ErrOldManager is the error of a cluster that does not know the routes of images.
-var ErrOldManager = errors.New("this manager or the leader runs an older miniswarm, which cannot store images; " +
-	"upgrade the managers, or use a registry")
-
-// Stored returns the images stored in the cluster.
-func Stored(ctx context.Context, cl client.APIClient) ([]api.Image, error) {
-	images, err := daemonclient.Images(ctx, cl)
-	if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {
-		return nil, ErrOldManager
-	}
-	return images, err
-}
 
 // Tagged returns a name with its tag, as Docker shows it.
 func Tagged(name string) (string, error) {

@@ -137,11 +137,11 @@ func describe(s *swarm.ServiceSpec) string {
 }
 
 func (w *world) response(q api.SourcesRequest) (a api.SourcesResponse) {
-	a.LostImages, a.PlacementGroups = w.lost, w.kinds != nil
+	a.LostImages = w.lost
 	a.HostData, a.Moves = w.hostData, w.moves
 	for _, name := range []string{"vm1", "vm2", "vm3"} {
 		in := func(list string) bool { return list == "all" || strings.Contains(list, name) }
-		n := api.NodeSources{ID: name, Name: name, Silent: in(w.unreachable), Drained: in(w.drained), Old: in(w.old)}
+		n := api.NodeSources{ID: name, Name: name, Silent: in(w.unreachable), Drained: in(w.drained)}
 		for service, constraints := range q.Constraints {
 			if len(constraints) == 0 || in(constraints[0]) {
 				n.Services = append(n.Services, service)
@@ -149,7 +149,7 @@ func (w *world) response(q api.SourcesRequest) (a api.SourcesResponse) {
 		}
 		n.Missing = slices.DeleteFunc(slices.Clone(q.Paths), func(p string) bool { return n.Silent || in(w.has[p]) })
 		n.Volumes = slices.DeleteFunc(slices.Clone(q.Volumes), func(v string) bool { return !in(w.has[v]) })
-		if !n.Silent && !n.Old {
+		if !n.Silent && !in(w.old) {
 			n.Obstacles = make(map[string]string)
 			for volume := range q.Seeds {
 				n.Obstacles[volume] = map[bool]string{true: "a task has changed it"}[in(w.changed)]

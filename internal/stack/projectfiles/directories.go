@@ -42,7 +42,7 @@ func (p *Plan) needsConstraint(d decision) bool {
 
 // pinsGroup reports whether a mount is a path on the nodes, with data that a placement group must stay with.
 func (p *Plan) pinsGroup(d decision) bool {
-	canJoin := p.PlacementGroups && grouping.MayJoin(d.service)
+	canJoin := grouping.MayJoin(d.service)
 	isDataFile := d.entry != nil && d.entry.File && p.isWritten(d.bind) && !replicadata.IsConfigFile(d.Source)
 	hasData := isDataFile || p.isData(d.bind)
 	isRequested := d.entry != nil && p.isRequested(d.entry.Path)

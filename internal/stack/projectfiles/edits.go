@@ -58,9 +58,6 @@ func (p *Plan) Identify(ids map[string]string) api.SourcesRequest {
 // Listings lists the files of the edited directories, by volume. Without a listing, a node rejects an edit if any task
 // has written to the volume.
 func (p *Plan) Listings() map[string]api.Listing {
-	if !p.PlacementGroups { // a manager below feature level 6 may refuse a request of this size
-		return nil
-	}
 	listings := make(map[string]api.Listing)
 	for _, d := range p.decisions {
 		if !p.isEdited(d) || listings[p.volumeOf(d)] != nil {

@@ -147,7 +147,7 @@ func (p *Plan) outcome(d decision) string {
 		return "is on " + d.node.Name + ", so the service runs there" + p.ownCopyNote(d)
 	case d.relative && d.why == "" && len(p.holdersOf(d.bind).have) > 0:
 		text := "stays a bind mount, relative to " + p.Dir + " on the nodes"
-		if p.isContent(d) && p.Unsupported == "" {
+		if p.isContent(d) {
 			text += ": their own copies are used, and changes do not roll out; to send yours, add --send-files"
 		}
 		return text + p.ownCopyNote(d)
@@ -246,6 +246,6 @@ func (p *Plan) isSpread(d decision) bool {
 	isShared := slices.ContainsFunc(p.binds, func(b *bind) bool {
 		return b.service != d.service && p.overlap(b.Source, d.Source)
 	})
-	formsGroup := p.PlacementGroups && grouping.MayJoin(d.service) && (isShared || cluster.HasDomain(d.service.Labels))
+	formsGroup := grouping.MayJoin(d.service) && (isShared || cluster.HasDomain(d.service.Labels))
 	return (replicas(d.service) > 1 || isGlobal(d.service)) && p.pins[d.service.Name] == nil && !formsGroup
 }

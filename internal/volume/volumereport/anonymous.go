@@ -4,7 +4,6 @@ import (
 	"context"
 	"io/fs"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
@@ -64,15 +63,4 @@ func hasFileSince(ctx context.Context, dir string, since time.Time) (has bool) {
 		return ctx.Err()
 	})
 	return has
-}
-
-// TargetsOf returns the sorted paths at which a task has [Unnamed] data.
-func (a *Response) TargetsOf(taskID string) (targets []string) {
-	for _, v := range a.Unnamed {
-		if v.TaskID == taskID {
-			targets = append(targets, v.Target)
-		}
-	}
-	slices.Sort(targets)
-	return targets
 }

@@ -1,8 +1,10 @@
 package checkup
 
 import (
+	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
@@ -33,14 +35,17 @@ func TestSpareCapacity(t *testing.T) {
 		s := &cluster.Service{}
 		s.ID, s.Spec.Name, s.Spec.TaskTemplate = "db", "db", spec
 		s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
-		out, err := simulate.New(simulate.Options{}).Preview(
-			simulate.EventFunc(func(w *simulate.World) error { return w.Join(machines...) }),
-			simulate.EventFunc(func(w *simulate.World) error { return w.Commit(cluster.CreateOf(s)) }),
-		)
+		w := simulate.New(simulate.Options{})
+		_, err := w.Do(simulate.EventFunc(func(w *simulate.World) error {
+			return errors.Join(w.Join(machines...), w.Commit(cluster.CreateOf(s)))
+		}))
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := FailoverCapacity(out.After, simulate.Start)
+		for more := true; more; {
+			_, more = w.StepBefore(simulate.Start.Add(time.Hour))
+		}
+		got := FailoverCapacity(w.Snapshot(), simulate.Start)
 		if len(got) != 1 || string(got[0].Level)+": "+got[0].Says != want ||
 			got[0].Notable != strings.Contains(want, "pinned") {
 			t.Errorf("got %+v, want %q", got, want)

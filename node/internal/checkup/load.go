@@ -49,7 +49,9 @@ var autoscaleHints = map[autoscale.Code]string{
 }
 
 // Autoscaling says what the autoscaler does with each service that has one.
-func Autoscaling(snap *cluster.Snapshot, decision func(serviceID string) (autoscale.Decision, bool)) []problems.Finding {
+func Autoscaling(
+	snap *cluster.Snapshot, decision func(serviceID string) (autoscale.Decision, bool),
+) []problems.Finding {
 	const check = "autoscaling"
 	var hindered, others []problems.Finding
 	for s := range snap.Services() {

@@ -60,7 +60,8 @@ func wireGuard(s ingress.TunnelStatus, now time.Time) []problems.Finding {
 			"encrypted traffic and nodes behind NAT are cut off: %v", s.Err)}
 	}
 	age := now.Sub(s.KeyCreated).Round(time.Second)
-	out := []problems.Finding{problems.Good(checkWireGuard, "runs in the kernel on %d/udp; the key is %s old", s.Port, age)}
+	out := []problems.Finding{problems.Good(checkWireGuard, "runs in the kernel on %d/udp; the key is %s old", s.Port,
+		age)}
 	if !s.InKernel {
 		out[0] = problems.Note(checkWireGuard, "runs in the daemon on %d/udp, because the kernel lacks the module: "+
 			"WireGuard traffic pauses while the daemon restarts; the key is %s old", s.Port, age)

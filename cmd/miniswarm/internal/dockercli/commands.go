@@ -81,7 +81,6 @@ func adaptNode(rc *recordingCLI, cmd *cobra.Command) {
 		}
 		if sub.Name() == "update" {
 			addMoveVolumes(rc, sub) // after the dry run, which mutes the output
-			addDrainLosses(rc, sub)
 			addDrainImages(rc, sub)
 		}
 	}

@@ -34,9 +34,7 @@ type oneService struct {
 	planned    swarm.ServiceSpec // of the last dry run
 	updates    int
 	written    []string // the paths of written anonymous volumes
-	searches   int      // for those paths
-	checked    api.CheckResponse
-	imageCheck int // the status of the response; 0 drops the connection
+	imageCheck int      // the status of the response; 0 drops the connection
 }
 
 func startOneService(t *testing.T) *oneService {
@@ -64,16 +62,19 @@ func (d *oneService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(d.imageCheck)
 		response = map[string]string{"message": "no such image"}
 	case path == api.AnonymousData.URL(nil, "id"):
-		d.searches++
 		response = d.written
 	case path == api.Check.Path():
-		response = d.checked
+		response = api.CheckResponse{FeatureLevel: cluster.CurrentFeatureLevel}
 	case path == "/miniswarm/plan":
 		var plan dryrun.Request
 		_ = json.NewDecoder(r.Body).Decode(&plan)
 		d.planned = plan.Services[0].Spec
 	case path == "/miniswarm/rollouts":
 		response = json.RawMessage(`{"id":{"State":"succeeded"}}`)
+	case strings.HasSuffix(path, "/releases"):
+		response = api.Release{ID: "release", Number: 1}
+	case strings.Contains(path, "/releases/") && r.Method == http.MethodGet:
+		response = api.ReleaseOutcome{State: cluster.ReleaseSucceeded}
 	case path == "/info":
 		response = json.RawMessage(`{"Swarm":{"ControlAvailable":true}}`)
 	case path == "/networks", path == "/nodes", path == "/miniswarm/images", path == "/services" && d.service.ID == "":
@@ -190,21 +191,18 @@ func TestPullPolicyDecidesWhetherToResolve(t *testing.T) {
 	}
 }
 
-func TestExposeIsSentOnlyIfAllManagersKnowIt(t *testing.T) {
+func TestExposeIsSent(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "compose.yml")
 	if err := os.WriteFile(file, []byte("services: {web: {image: 'app:1', expose: [9000, 80]}}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for known, want := range map[bool]string{true: "80,9000", false: ""} {
-		d := startOneService(t)
-		d.edit(func() { d.checked = api.CheckResponse{FeatureLevel: cluster.CurrentFeatureLevel, Baselines: known} })
-		out := d.run("stack deploy -d -c " + file + " s")
-		d.edit(func() {
-			if got := d.service.Spec.Labels[readiness.LabelExpose]; got != want || d.updates != 1 {
-				t.Errorf("got the label %q, want %q:\n%s", got, want, out)
-			}
-		})
-	}
+	d := startOneService(t)
+	out := d.run("stack deploy -d -c " + file + " s")
+	d.edit(func() {
+		if got := d.service.Spec.Labels[readiness.LabelExpose]; got != "80,9000" || d.updates != 1 {
+			t.Errorf("got the label %q:\n%s", got, out)
+		}
+	})
 }
 
 func TestUnchangedDeployDoesNotWait(t *testing.T) {
@@ -212,7 +210,7 @@ func TestUnchangedDeployDoesNotWait(t *testing.T) {
 	d.deployPinned()
 	out := d.run("stack deploy -c - s")
 	if !strings.Contains(out, "Warning: service s_web on vm1, vm3: port in use\nService s_web is unchanged\n"+
-		"The deployment of stack s succeeded in ") {
+		"Release 1 of stack s succeeded in ") {
 		t.Errorf("it printed:\n%s", out)
 	}
 	d.edit(func() { d.service.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused} })

@@ -103,7 +103,7 @@ func waitForDrain(ctx context.Context, rc *recordingCLI, node, name string, task
 		return err
 	}
 	w.AwaitStops(ctx, false) // for the warnings about the last ones
-	// The leader also knows the replicas that were stranded before this command. An older leader does not.
+	// The leader also knows the replicas that were stranded before this command.
 	response, _ := daemonclient.NodeWarnings(ctx, rec, api.PlannedNode{ID: node, Spec: &n.Spec})
 	if len(response.Warnings) == 0 {
 		return errors.Join(stranded...)

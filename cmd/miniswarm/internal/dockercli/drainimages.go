@@ -65,7 +65,7 @@ func pullDrainImages(ctx context.Context, rc *recordingCLI, node api.PlannedNode
 	}
 	refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
 	if refused && refusal.Status < http.StatusInternalServerError {
-		return nil // a manager is older than 0.8, or the drain itself will be refused, with better advice
+		return nil // the drain itself will be refused, with better advice
 	}
 	if err != nil {
 		return advice.Doctor(fmt.Errorf("cannot check the replicas' images: %w", advice.FailedRead(err)))

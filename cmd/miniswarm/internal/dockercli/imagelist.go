@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/client/imagebuild"
 )
 
@@ -28,7 +29,7 @@ func newImageListCommand(dc imageCLI) *cobra.Command {
 		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
 		Example: "  miniswarm image ls\n  miniswarm image ls --all --format '{{.Digest}} {{.Bytes}} {{.Holders}}'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			images, err := imagebuild.Stored(cmd.Context(), dc.Client())
+			images, err := daemonclient.Images(cmd.Context(), dc.Client())
 			if err != nil {
 				return err
 			}

@@ -6,6 +6,7 @@ import (
 	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/client/imagebuild"
 )
 
@@ -25,7 +26,7 @@ uploaded.`,
 					return err
 				}
 			}
-			stored, err := imagebuild.Stored(cmd.Context(), dc.Client())
+			stored, err := daemonclient.Images(cmd.Context(), dc.Client())
 			if err != nil {
 				return err
 			}

@@ -7,9 +7,7 @@ import (
 	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/client/imagebuild"
 )
 
 func newImageRemoveCommand(dc imageCLI) *cobra.Command {
@@ -20,7 +18,7 @@ tag. If a service or a rollback needs it, it is untagged now and deleted later.`
 		Args:    cli.RequiresMinArgs(1),
 		Example: "  miniswarm image rm myapp:1",
 		ValidArgsFunction: func(cmd *cobra.Command, _ []string, _ string) (names []string, _ cobra.ShellCompDirective) {
-			images, _ := imagebuild.Stored(cmd.Context(), dc.Client()) // a completion shows no errors
+			images, _ := daemonclient.Images(cmd.Context(), dc.Client()) // a completion shows no errors
 			for _, image := range images {
 				names = append(names, image.Names...)
 			}
@@ -30,9 +28,6 @@ tag. If a service or a rollback needs it, it is untagged now and deleted later.`
 			var errs []error
 			for _, ref := range args {
 				removed, err := daemonclient.RemoveImage(cmd.Context(), dc.Client(), ref)
-				if apierror.NoSuchRoute.Caused(err) {
-					return imagebuild.ErrOldManager
-				}
 				for _, name := range removed.Untagged {
 					fmt.Fprintln(dc.Out(), "Untagged:", name)
 				}

@@ -10,7 +10,6 @@ import (
 	"io"
 	"net/url"
 	"strings"
-	"time"
 
 	"github.com/docker/docker/pkg/stdcopy"
 
@@ -24,8 +23,6 @@ import (
 // logFormat says how log lines are printed. Without color they look like those of "docker service logs".
 type logFormat struct {
 	raw, timestamps, details, noResolve, noTaskIDs, noTrunc, color bool
-	// until leaves out later lines, which an older daemon sends. If it is set, the frames must have timestamps.
-	until time.Time
 }
 
 // logColors are the terminal's codes for the names of replicas. Red is left out, because it looks like an error.
@@ -151,13 +148,8 @@ func (o *logOutput) Write(frame []byte) (int, error) {
 		o.current = o.w
 	}
 	var stamp []byte
-	if o.timestamps || !o.until.IsZero() {
+	if o.timestamps {
 		stamp = frame[:bytes.IndexByte(frame, ' ')+1]
-	}
-	if !o.until.IsZero() {
-		if at, _ := time.Parse(time.RFC3339Nano+" ", string(stamp)); at.After(o.until) {
-			return len(frame), nil
-		}
 	}
 	details, text, _ := bytes.Cut(frame[len(stamp):], []byte(" "))
 	l := o.label(details)

@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/timetext"
@@ -39,7 +38,6 @@ func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 	cmd.Flags().Lookup("since").Usage = sinceUsage
 	cmd.Flags().String("until", "", untilUsage)
 	cmd.Flags().Bool("no-color", false, noColorUsage)
-	dockers := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, cl := cmd.Context(), dc.Client()
 		ref, err := findTask(ctx, cl, taskName.ReplaceAllString(args[0], "$1"))
@@ -64,14 +62,7 @@ func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 		if err != nil {
 			return err
 		}
-		if err = showLogs(dc, cmd, route, ref, nil); apierror.NoSuchRoute.Caused(err) {
-			if cmd.Flag("until").Changed {
-				return fmt.Errorf("the daemon at %s is too old to "+
-					"support --until; upgrade it", dc.DockerEndpoint().Host)
-			}
-			return dockers(cmd, []string{ref}) // the daemon has only Docker's endpoints for logs
-		}
-		return err
+		return showLogs(dc, cmd, route, ref, nil)
 	}
 }
 
@@ -87,11 +78,7 @@ func stackLogs(dc command.Cli) *cobra.Command {
 			if strings.TrimSpace(args[0]) == "" {
 				return fmt.Errorf("invalid stack name %q: it must not be empty", args[0])
 			}
-			err := showLogs(dc, cmd, api.StackLogs, args[0], args[1:])
-			if apierror.NoSuchRoute.Caused(err) {
-				return advice.Add(err, "Until then, run 'miniswarm service logs SERVICE' for each service of the stack.")
-			}
-			return err
+			return showLogs(dc, cmd, api.StackLogs, args[0], args[1:])
 		},
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 			services, err := dc.Client().ServiceList(cmd.Context(), swarm.ServiceListOptions{})
@@ -147,9 +134,8 @@ func showLogs(dc command.Cli, cmd *cobra.Command, route api.Route, name string, 
 	if !since.IsZero() {
 		query.Set("since", unixTime(since))
 	}
-	if format.until = until; !until.IsZero() {
+	if !until.IsZero() {
 		query.Set("until", unixTime(until))
-		query.Set("timestamps", "1")
 	}
 	path := route.URL(query, name)
 	body, err := daemonclient.Open(cmd.Context(), dc.Client(), route.Method(), path, http.Header{}, nil)

@@ -141,11 +141,11 @@ func addNodeNotes(rc *recordingCLI, list *cobra.Command) {
 	}
 }
 
-// printVersions names each node's version if they differ. It prints nothing if the daemon is too old, or the caller's
-// key lacks permission.
+// printVersions names each node's version if they differ. It prints nothing if the caller's key
+// lacks permission.
 func printVersions(ctx context.Context, w io.Writer, cl client.APIClient) {
 	mixed, err := daemonclient.Read[map[string][]string](ctx, cl, api.Versions, nil)
-	if err != nil { // an older leader lacks the route, but this manager may have it
+	if err != nil { // there may be no leader
 		mixed, _ = daemonclient.Read[map[string][]string](ctx, cl, api.Versions, url.Values{"stale": {"true"}})
 	}
 	if len(mixed) > 0 {

@@ -121,7 +121,7 @@ func (w nodeWarner) NodeRemove(ctx context.Context, id string, opts swarm.NodeRe
 func (w nodeWarner) warn(ctx context.Context, node api.PlannedNode, change func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, nodeWarningsTimeout)
 	defer cancel()
-	response, _ := daemonclient.NodeWarnings(ctx, w.APIClient, node) // leaders of earlier releases have none
+	response, _ := daemonclient.NodeWarnings(ctx, w.APIClient, node) // warnings never block a change
 	if err := change(); err != nil {
 		return err
 	}

@@ -84,7 +84,7 @@ func leftByRollback(ctx context.Context, dc command.Cli, svc swarm.Service) bool
 	}
 	stack, err := daemonclient.Read[api.Stack](ctx, dc.Client(), api.StackHistory, nil, name)
 	if err != nil || len(stack.Releases) == 0 {
-		return false // an older leader keeps no history
+		return false
 	}
 	newest := stack.Releases[len(stack.Releases)-1]
 	return newest.Restores != 0 && newest.State != cluster.ReleaseInterrupted && update.StartedAt.Before(newest.Time)

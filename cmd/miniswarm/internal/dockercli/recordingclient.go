@@ -151,7 +151,6 @@ func (r *recordingClient) ServiceUpdate(
 		warnings = r.images.resolve(ctx, r.APIClient, &spec.TaskTemplate, old.task, opts.EncodedRegistryAuth)
 		opts.QueryRegistry = false
 	}
-	warnings = append(warnings, r.scaleLosses(ctx, id, &spec)...)
 	if r.plan != nil {
 		rollback := opts.Rollback == "previous"
 		r.planService(dryrun.Service{ID: id, Spec: spec, Rollback: rollback, RegistryAuth: opts.EncodedRegistryAuth})

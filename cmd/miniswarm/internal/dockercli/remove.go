@@ -193,7 +193,7 @@ func waitForStacks(ctx context.Context, cl *recordingClient, names []string) err
 }
 
 // reportKeptVolumes makes "service rm" and "stack rm" say which volumes stay where. The removal does not depend on
-// that, so errors, such as those of an older leader, only leave the line out.
+// that, so errors only leave the line out.
 func reportKeptVolumes(rc *recordingCLI, cmd *cobra.Command) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -28,7 +28,7 @@ type inspectedService struct {
 	task    swarm.TaskSpec // see imageAndForce
 	domains []cluster.Domain
 
-	replicas, replicasKeepingData int
+	replicas int
 }
 
 // updateBasis returns the parts of a service on which a command may have based its update, in a comparable form.
@@ -47,7 +47,7 @@ func (r *recordingClient) ServiceInspectWithRaw(
 		r.rememberDomains(&s)
 		r.inspected.Store(s.ID, inspectedService{
 			s.Version, opts, updateBasis(s), imageAndForce(s.Spec.TaskTemplate), domain.Of(&s.Spec),
-			settings.Replicas(&s.Spec), replicasKeepingData(&s.Spec),
+			settings.Replicas(&s.Spec),
 		})
 	}
 	return s, raw, err

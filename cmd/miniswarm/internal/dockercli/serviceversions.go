@@ -17,8 +17,8 @@ import (
 
 // This file tells the versions of a service apart in Docker's tables, while several of them run.
 
-// readVersions returns the versions of the services that run several, by service id. It returns none after an error,
-// as from an older leader: the table is right without them.
+// readVersions returns the versions of the services that run several, by service id. It returns none after an error:
+// the table is right without them.
 func readVersions(ctx context.Context, cl client.APIClient) map[string][]*cluster.ServiceVersion {
 	versions, _ := daemonclient.Read[map[string][]*cluster.ServiceVersion](ctx, cl, api.ServiceVersions, nil)
 	return versions

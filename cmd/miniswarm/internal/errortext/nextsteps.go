@@ -28,10 +28,6 @@ var patternSteps = []struct {
 		"The daemon gave up waiting for a manager or for Docker Engine; 'miniswarm doctor' checks both.\n" +
 			"Before you repeat a change, check whether it was made.",
 	},
-	{
-		regexp.MustCompile(`invalid protocol value '(?:tcp|udp|sctp)@[0-9a-f.:]+'`),
-		"The managers are too old for a port with a host address. Upgrade miniswarm on them.",
-	},
 	{regexp.MustCompile(`certificate key mismatch: `), ""}, // a stored key, not that of --ca-key
 	{
 		regexp.MustCompile(`incomplete log stream.*node \S+ (is not available|disconnected|(has|does) not answer)`),

@@ -141,7 +141,7 @@ func (c *layoutCluster) bindSources(q api.SourcesRequest) api.SourcesResponse {
 			n.Missing = append(n.Missing, path)
 		}
 	}
-	return api.SourcesResponse{Nodes: []api.NodeSources{n}, PlacementGroups: true, HostData: true}
+	return api.SourcesResponse{Nodes: []api.NodeSources{n}, HostData: true}
 }
 
 func (m *machine) has(path string) bool {

@@ -2,17 +2,15 @@ package top
 
 import (
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
-	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 )
@@ -104,7 +102,9 @@ func TestTopShowsUsageBeforeReservations(t *testing.T) {
 			CPUs: known(2), Busy: known(2), ReplicaCPU: known(1.9), Memory: known(1), MemoryTotal: known(2),
 		}})
 	}
-	view.usage = newClusterUsage(history.Stats(snap, now, nil))
+	stats := history.Stats(snap, now, nil)
+	view.usage = newClusterUsage(stats)
+	view.usage.problems, view.usage.listed = []problems.Finding{problems.Shortage(stats.Problems[0])}, true
 	text := view.text(now, 80, 23)
 	for _, want := range []string{
 		`node1 \* +ready +###### 100% ###--- +50% +0% +0% `, `node2 +ready +unknown +unknown +0% +0% `,
@@ -113,23 +113,6 @@ func TestTopShowsUsageBeforeReservations(t *testing.T) {
 		if !regexp.MustCompile(want).MatchString(text) {
 			t.Errorf("no %s in\n%s", want, text)
 		}
-	}
-}
-
-func TestTopSaysThatAnOlderLeaderKnowsNoLoad(t *testing.T) {
-	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(http.StatusNotFound)
-		fmt.Fprint(w, `{"message":"page not found"}`)
-	}))
-	defer old.Close()
-	cl, err := client.NewClientWithOpts(client.WithHost("tcp://" + old.Listener.Addr().String()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-	if why := readUsage(t.Context(), cl).whyUnknown(); !strings.Contains(why, "upgraded") {
-		t.Errorf("got %q", why)
 	}
 }
 

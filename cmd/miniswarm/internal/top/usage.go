@@ -9,7 +9,6 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/errortext"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
@@ -23,7 +22,7 @@ const usageTimeout = 5 * time.Second
 // value all is unknown.
 type clusterUsage struct {
 	nodes map[string]usage.Node // by id
-	// problems is the leader's full list if listed is set. An older leader only reports exhausted resources.
+	// problems is the leader's full list if listed is set.
 	problems []problems.Finding
 	listed   bool
 	// err says why nothing is known.
@@ -38,20 +37,15 @@ func readUsage(ctx context.Context, cl client.APIClient) clusterUsage {
 		return clusterUsage{err: err}
 	}
 	u := newClusterUsage(stats)
-	switch list, err := daemonclient.Read[[]problems.Finding](ctx, cl, api.Problems, nil); {
-	case err == nil:
-		u.problems, u.listed = list, true
-	case !apierror.NoSuchRoute.Caused(err):
+	if u.problems, err = daemonclient.Read[[]problems.Finding](ctx, cl, api.Problems, nil); err != nil {
 		return clusterUsage{err: err}
 	}
+	u.listed = true
 	return u
 }
 
 func newClusterUsage(stats usage.Stats) clusterUsage {
 	u := clusterUsage{nodes: map[string]usage.Node{}}
-	for _, p := range stats.Problems {
-		u.problems = append(u.problems, problems.Shortage(p))
-	}
 	for _, n := range stats.Nodes {
 		u.nodes[n.ID] = n.Node
 	}
@@ -59,9 +53,6 @@ func newClusterUsage(stats usage.Stats) clusterUsage {
 }
 
 func (u clusterUsage) whyUnknown() string {
-	if apierror.NoSuchRoute.Caused(u.err) {
-		return "The load is unknown until miniswarm is upgraded on the managers."
-	}
 	return "The load is unknown, and there may be more problems: " + errortext.FirstLine(u.err)
 }
 

@@ -255,10 +255,10 @@ func shareBar(used usage.Value) string {
 	return fmt.Sprintf("%s%s%4.0f%%", strings.Repeat("#", filled), strings.Repeat("-", cells-filled), 100*share)
 }
 
-// problems returns the leader's list, or without one what the frame and the load show.
+// problems returns the leader's list, or without one what the frame shows.
 func (v *clusterView) problems(now time.Time) []problems.Finding {
 	if v.usage.listed {
 		return v.usage.problems
 	}
-	return append(problems.Stored(v.frame.Snapshot, v.frame.Managers, now), v.usage.problems...)
+	return problems.Stored(v.frame.Snapshot, v.frame.Managers, now)
 }

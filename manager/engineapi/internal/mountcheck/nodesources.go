@@ -30,8 +30,7 @@ func Locate(
 	ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, req api.SourcesRequest,
 ) api.SourcesResponse {
 	nodes := slices.Collect(snap.Nodes())
-	response := api.SourcesResponse{Nodes: make([]api.NodeSources, len(nodes))}
-	response.PlacementGroups = true
+	response := api.SourcesResponse{Nodes: make([]api.NodeSources, len(nodes))}.ForPreviousRelease()
 	if !caller.IsKey(ctx) {
 		response.HostData = true
 		response.Moves = movesOf(snap, req.Volumes)

@@ -2,11 +2,8 @@ package warnings
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"slices"
-	"strings"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -74,39 +71,4 @@ func nodesRunning(snap *cluster.Snapshot, svc *cluster.Service) (ids []string) {
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
-}
-
-// DrainLosses names the anonymous volumes and writable files that replicas lose by leaving a node older than 0.8. If
-// the node cannot say which mounts have been written to, it names them all.
-func DrainLosses(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, n *cluster.Node) (losses []string) {
-	if replicadata.AreNamedOn(n) {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, volumereport.AskLimit)
-	defer cancel()
-	ask := sync.OnceValues(func() (*volumereport.Response, error) {
-		return volumereport.Ask(ctx, dial, n.ID, volumereport.Query{Unnamed: true})
-	})
-	for t := range snap.TasksOfNode(n.ID) {
-		svc := snap.Service(t.ServiceID)
-		if !replicadata.Kept(snap, svc) || svc.Spec.Mode.Global != nil {
-			continue
-		}
-		paths := replicadata.Paths(t)
-		switch {
-		case t.Running():
-			if response, err := ask(); err == nil && !response.Incomplete {
-				paths = response.TargetsOf(t.ID)
-			}
-		case slices.ContainsFunc(slices.Collect(snap.TasksOfSlot(svc.ID, t.Slot)), (*cluster.Task).Running):
-			continue
-		}
-		if len(paths) > 0 {
-			losses = append(losses, fmt.Sprintf("%s.%d loses its data in %s when it runs on another node, because "+
-				"miniswarm on its node is too old to keep anonymous volumes and writable files; upgrade it first",
-				svc.Spec.Name, t.Slot, strings.Join(paths, ", ")))
-		}
-	}
-	slices.Sort(losses)
-	return slices.Compact(losses)
 }
