@@ -201,12 +201,24 @@ export async function load() {
       if (source !== state.source) continue;
       set({ map, ...simulated && { load: map.load ?? null } });
       if (selection === state.selection) set({ details, ...simulated && { charts: charts ?? '' } });
-      if (state.preview && state.preview.step < step) await loadPreview(); // the live cluster has changed
+      refreshPreview();
     } catch (error) {
       if (source === state.source) showError(error);
     }
   }
   loading = false;
+}
+
+let refreshing = false;
+
+/** Previews the change again while the live cluster changes, at most every two seconds. The map does not wait. */
+async function refreshPreview() {
+  if (refreshing) return;
+  refreshing = true;
+  while (state.preview && state.preview.step < state.step && !state.busy && await loadPreview()) {
+    await new Promise(resolve => setTimeout(resolve, 2000));
+  }
+  refreshing = false;
 }
 
 /** Previews the change of the form at a step, and returns the preview if that is still wanted. */

@@ -1,6 +1,8 @@
 // What if? A form describes a change, a preview shows what would move, and a button makes the change.
 
-import { copyToSandbox, goToEnd, loadPreview, playChange, select, showMap, showSide, sourcePath } from './actions.js';
+import {
+  copyToSandbox, goToEnd, loadPreview, playChange, select, showError, showMap, showSide, sourcePath,
+} from './actions.js';
 import { messageOf, post } from './api.js';
 import { byID, h, render } from './dom.js';
 import { sentence } from './format.js';
@@ -118,7 +120,7 @@ async function apply() {
     if (state.source.kind === 'live') goToEnd();
     else await playChange();
     const { kind, service } = state.change;
-    set({ preview: null, tab: 'timeline', change: { kind } });
+    set({ preview: null, tab: 'timeline', change: { kind }, changeError: '' });
     if (['users', 'rate', 'autoscale'].includes(kind)) select({ kind: 'service', id: service }); // for its charts
     showMap();
   } catch (error) {
@@ -154,7 +156,10 @@ async function confirmAndApply(confirmed) {
   set({ busy: true, changeError: '', playing: true });
   const preview = await loadPreview(newestStep);
   set({ busy: false });
-  if (!preview) return;
+  if (!preview) {
+    if (confirmed) showError(new Error('Nothing was applied, because the change could not be previewed again.'));
+    return;
+  }
   if (confirmed && gist(confirmed) === gist(preview)) return apply();
   render(dialog, h('h2', { id: 'confirm-title' }, 'Change the live cluster?'),
     confirmed && h('p.bad', { role: 'alert' }, 'Nothing was applied, because the cluster has changed meanwhile.'),

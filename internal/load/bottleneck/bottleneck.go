@@ -113,14 +113,17 @@ func Starved(in Input) (starved bool, noCPU string) {
 	if _, lacks := f.tooFewSamples(); lacks {
 		return false, ""
 	}
-	onFull, most := f.where(func(r replica) bool {
-		return r.lacksCPU() && full(r.node.Node) && (r.cap != Throttled || r.node.ownShare() >= 0.25)
-	})
-	if most && !slices.ContainsFunc(slices.Collect(maps.Values(in.Eligible)), hasFreeCPU) {
-		return true, f.describeNodes(onFull)
+	if slices.ContainsFunc(slices.Collect(maps.Values(in.Eligible)), hasFreeCPU) {
+		_, starved = f.where(func(r replica) bool { return r.cap == NodesFull })
+		return starved, ""
 	}
-	_, starved = f.where(func(r replica) bool { return r.cap == NodesFull })
-	return starved, ""
+	onFull, starved := f.where(func(r replica) bool {
+		return r.cap != "" && full(r.node.Node) && (r.cap != Throttled || r.node.ownShare() >= 0.25)
+	})
+	if starved {
+		noCPU = f.describeNodes(onFull)
+	}
+	return starved, noCPU
 }
 
 // at returns the diagnosis of the window that ends at a time, and whether there are enough samples for one.

@@ -112,6 +112,13 @@ func (s stage) play(seconds int) (diagnoses []usage.Verdict) {
 	return diagnoses
 }
 
+func withVolume(_ *cluster.State, s *cluster.Service) {
+	s.Spec.Mode.Replicated.Replicas = new(uint64(1))
+	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+		Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}},
+	}
+}
+
 func TestBottlenecks(t *testing.T) {
 	old := func(busy use) func(int, int) use {
 		return func(replica, _ int) use {
@@ -134,6 +141,8 @@ func TestBottlenecks(t *testing.T) {
 			NodesFull, "100% of 6 cores are busy, 6.00 with this service; more replicas will not help: add at least 2 ", true},
 		"full nodes without pressure files": {
 			stage{nodes: 3, replicas: 12, use: each(use{cpu: 0.5, waiting: -1})}, NodesFull, "at least 2 machines", true},
+		"the same, shared with other services": {
+			stage{nodes: 1, replicas: 1, others: 1.4, use: each(use{cpu: 0.6, waiting: -1})}, NodesFull, "is full", false},
 		"nearly full nodes show the demand": {
 			stage{nodes: 3, replicas: 12, use: each(use{cpu: 0.46, waiting: 0.3})}, NodesFull, "add about 1 machine ", false},
 		"stolen time fills a node": {
@@ -190,12 +199,18 @@ func TestBottlenecks(t *testing.T) {
 			stage{nodes: 2, replicas: 2, use: each(use{cpu: 1, open: 50, unanswered: usage.Known(40)})},
 			SingleThreaded, "4 in all, and make clients reconnect", false},
 		"a new replica would lack the data": {
-			stage{nodes: 2, replicas: 1, use: each(use{cpu: 1}), edit: func(_ *cluster.State, s *cluster.Service) {
-				s.Spec.Mode.Replicated.Replicas = new(uint64(1))
-				s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
-					Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}},
-				}
-			}}, SingleThreaded, "lack the data in the local volume data", false},
+			stage{nodes: 2, replicas: 1, use: each(use{cpu: 1}), edit: withVolume},
+			SingleThreaded, "lack the data in the local volume data", false},
+		"a database that fills its node": {
+			stage{nodes: 2, replicas: 1, use: each(use{cpu: 2, waiting: 0.5}), edit: withVolume},
+			NodesFull, "or use a larger machine (a new replica would lack", false},
+		"a job on one core of an idle node": {
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 1}), edit: func(_ *cluster.State, s *cluster.Service) {
+				s.Spec.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}
+			}}, SingleThreaded, "let the program use more cores", false},
+		"a limit just below one core": {
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.9, limit: 0.9, throttled: 1, waiting: 0.1})},
+			Throttled, "raise it", false},
 		"an unused pool on some replicas": {
 			stage{nodes: 4, replicas: 4, use: old(use{cpu: 0.01, open: 20})}, Idle, "40 open", true},
 		"a slow database behind it": {
@@ -445,5 +460,42 @@ func TestANewReplicaDoesNotHideItsErrors(t *testing.T) {
 	v, _ := in.at(now)
 	if v.Code != Unknown || !strings.Contains(v.Text, "50% errors") {
 		t.Errorf("%s: %s", v.Code, v.Text)
+	}
+}
+
+// steady returns the input for one replica on a node with two cores, of which some are busy.
+func steady(u use, busy float64) Input {
+	r, node := Replica{NodeID: "own"}, Node{}
+	own := usage.Node{CPUs: usage.Known(2), Busy: usage.Known(busy)}
+	for second := range 10 {
+		at := start.Add(time.Duration(second-9) * time.Second)
+		r.Samples = append(r.Samples, usage.Point[usage.Replica]{Time: at, Use: u.sample()})
+		node.Samples = append(node.Samples, usage.Point[usage.Node]{Time: at, Use: own})
+	}
+	return Input{
+		Now: start, Period: time.Second, Replicas: []Replica{r}, Nodes: map[string]Node{"own": node},
+		Eligible: map[string]usage.Node{"own": own},
+	}
+}
+
+func TestStarvedReplicasNeedAFreeNode(t *testing.T) {
+	in := steady(use{cpu: 0.3, limit: 0.5, waiting: 0.6, open: 5, unanswered: usage.Known(1)}, 2)
+	if starved, noCPU := Starved(in); !starved || noCPU == "" {
+		t.Errorf("in a full cluster: %t, %q", starved, noCPU)
+	}
+	in.Eligible["free"] = usage.Node{CPUs: usage.Known(2), Busy: usage.Known(0)}
+	if starved, noCPU := Starved(in); !starved || noCPU != "" {
+		t.Errorf("beside a free node: %t, %q", starved, noCPU)
+	}
+}
+
+func TestOneBusyNodeDoesNotHideIdleOnes(t *testing.T) {
+	in := steady(use{cpu: 1, open: 50, arriving: 50}, 1)
+	for i := range 20 {
+		in.Eligible[fmt.Sprint(i)] = usage.Node{CPUs: usage.Known(2), Busy: usage.Known(0)}
+	}
+	in.Eligible["0"] = usage.Node{CPUs: usage.Known(2), Busy: usage.Known(2)}
+	if v, _ := in.at(start); v.Advice != "add replicas, for example 4 in all" {
+		t.Error(Sentence(v))
 	}
 }

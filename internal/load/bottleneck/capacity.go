@@ -30,10 +30,14 @@ func (f *metrics) shares() (all []share) {
 		n := nodes[id]
 		_, eligible := f.eligible[id]
 		programs := max(n.ReplicaCPU.Or(0), n.Busy.Or(0)-n.Steal.Or(0)-systemShare*n.CPUs.Or(0))
-		all = append(all, share{
+		s := share{
 			replicas: n.replicas, eligible: eligible,
 			cores: n.own + max(0, n.CPUs.Or(0)-n.Busy.Or(0)), others: max(0, programs-n.own),
-		})
+		}
+		if n.replicas == 0 { // the kernel would give a first one some of the others' time
+			s.cores = max(s.cores, s.others/4)
+		}
+		all = append(all, s)
 	}
 	slices.SortStableFunc(all, func(a, b share) int { return cmp.Compare(a.cores, b.cores) })
 	return all
@@ -59,7 +63,7 @@ func (f *metrics) served(shares []share, each, demand float64) (cores float64) {
 // almost at its cap responds to capacity as if it were beyond.
 func (f *metrics) demands(top replica) []float64 {
 	n := float64(len(f.replicas))
-	least := top.cpu * n / min(1, top.busy)
+	least := max(top.cpu/min(1, top.busy), highest(f.replicas, cpuOf).cpu) * n
 	if f.proxied() {
 		least = sum(f.replicas, cpuOf) / min(1, top.busy)
 	} else if free, _ := f.where(func(r replica) bool { return r.cap == "" }); len(free) > 0 {
@@ -87,29 +91,38 @@ func (f *metrics) helps(top replica, before, after []share, factor float64) bool
 	return true
 }
 
-// replicasThatHelp returns the largest of some numbers of replicas that would help, up to twice as many, or 0. Like the
-// scheduler, it fills the nodes with the fewest replicas first. Of those, it assumes the worst.
-func (f *metrics) replicasThatHelp(top replica) (found int) {
-	before := f.shares()
-	after, replicas := slices.Clone(before), len(f.replicas)
-	for level := 1; replicas < 2*len(f.replicas) && len(f.eligible) > 0; level++ {
-		added := false
-		for i := range after {
-			if s := &after[i]; s.eligible && s.replicas < level && replicas < 2*len(f.replicas) {
-				s.replicas, replicas, added = s.replicas+1, replicas+1, true
-			}
-		}
-		if added && f.helps(top, before, after, 1) {
+// replicasThatHelp returns a number of replicas that would help, or 0. It prefers twice as many, or somewhat fewer that
+// spread evenly. Like the scheduler, it fills the nodes with the fewest replicas first. Of those, it assumes the worst.
+func (f *metrics) replicasThatHelp(top replica, before []share) (found int) {
+	after, replicas, goal := slices.Clone(before), len(f.replicas), 2*len(f.replicas)
+	try := func() {
+		if replicas > len(f.replicas) && f.helps(top, before, after, 1) {
 			found = replicas
 		}
 	}
-	return found
+	for level := 1; len(f.eligible) > 0; level++ {
+		for i := range after {
+			if s := &after[i]; s.eligible && s.replicas < level {
+				s.replicas, replicas = s.replicas+1, replicas+1
+			}
+			if replicas < goal {
+				continue
+			}
+			// In a large cluster, the first new replicas may all land on the few busy nodes.
+			if try(); found > 0 || 2*goal > len(f.eligible) {
+				return found
+			}
+			goal *= 2
+		}
+		try()
+	}
+	return 0
 }
 
 // exhausted reports whether the service uses all that its eligible nodes have, so that no placement would serve more.
-func (f *metrics) exhausted() bool {
+func (f *metrics) exhausted(shares []share) bool {
 	capacity := 0.0
-	for _, s := range f.shares() {
+	for _, s := range shares {
 		capacity += s.cores + s.others
 	}
 	return capacity <= 1.03*sum(f.replicas, cpuOf)

@@ -31,7 +31,10 @@ func (r replica) findCap() (code string, busy float64) {
 	}
 	// A quiet replica waits too, for the little that it needs.
 	starved := waiting >= 0.5 || r.cpu >= 0.02 && waiting >= 0.2 && r.cpu+waiting >= 0.5
-	fillsIt := r.node.ownShare() >= 0.5 && r.Waiting.Or(1) >= min(r.cpu/2, 0.1)
+	fillsIt := r.node.ownShare() >= 0.5 && waiting >= min(r.cpu/2, 0.1)
+	if !r.Waiting.Known() { // the kernel reports no CPU pressure
+		fillsIt = r.node.ownShare() >= 0.25 || r.cpu >= 0.25
+	}
 	if full(r.node.Node) && (starved || fillsIt) {
 		return NodesFull, r.node.busy()
 	}
@@ -64,18 +67,22 @@ func (f *metrics) lackOfCPU() (usage.Verdict, bool) {
 	}
 	top := highest(capped, waitingOf)
 	alike, _ := f.where(func(r replica) bool { return r.lacksCPU() && r.cap == top.cap })
-	v := usage.Verdict{Code: top.cap, Text: f.describeCap(alike), Advice: strings.Join(f.remedies(top), ", or ")}
+	shares := f.shares()
+	v := usage.Verdict{Code: top.cap, Text: f.describeCap(alike), Advice: strings.Join(f.remedies(top, shares), ", or ")}
 	if v.Advice == "" {
-		if !top.queues() { // more replicas on more machines would have nothing to take over
+		if !top.queues() { // further replicas would have nothing to take over
 			return usage.Verdict{}, false
 		}
 		if onFull, _ := f.where(func(r replica) bool { return r.lacksCPU() && full(r.node.Node) }); full(top.node.Node) {
 			v.Code, v.Text = NodesFull, f.describeNodes(onFull)
 		}
-		v.Advice = f.machines(top)
-		if v.Futile = f.exhausted(); v.Futile {
+		v.Advice = f.lastResort(top)
+		if v.Futile = f.exhausted(shares); v.Futile {
 			v.Advice = "more replicas will not help: " + v.Advice
 		}
+	}
+	if f.volume != "" {
+		v.Advice += " (a new replica would lack the data in the local volume " + f.volume + ")"
 	}
 	if !top.explainsWaiting() {
 		v.Advice += ", unless requests mostly wait for a dependency"
@@ -96,18 +103,13 @@ func (r replica) explainsWaiting() bool {
 }
 
 // remedies returns what helps without new machines.
-func (f *metrics) remedies(top replica) (all []string) {
+func (f *metrics) remedies(top replica, shares []share) (all []string) {
 	// A throttled program can use the rest of a core. A small limit takes little from other work that fills its node.
-	limit, shares := top.CPULimit.Or(0), f.shares()
-	higher := min(2, math.Floor(limit+1)/limit)
+	higher := min(2, max(1.25, math.Floor(top.limit()+1)/top.limit()))
 	if top.cap == Throttled && (f.helps(top, shares, shares, higher) || top.node.ownShare() < 0.25) {
 		all = append(all, "raise it with --limit-cpu")
 	}
-	switch replicas := f.replicasThatHelp(top); {
-	case replicas == 0 || !top.queues():
-	case f.volume != "":
-		all = append(all, "let the replica use more cores (a new one would lack the data in the local volume "+f.volume+")")
-	default:
+	if replicas := f.replicasThatHelp(top, shares); replicas > 0 && top.queues() && f.volume == "" {
 		all = append(all, fmt.Sprintf("add replicas, for example %d in all%s", replicas, f.reconnect()))
 	}
 	return all
@@ -121,8 +123,15 @@ func (f *metrics) reconnect() string {
 	return ", and make clients reconnect"
 }
 
-// machines counts all nodes of the service, since a published port gives each replica the same share of the load.
-func (f *metrics) machines(top replica) string {
+// lastResort returns what helps if neither replicas nor a higher limit do.
+func (f *metrics) lastResort(top replica) string {
+	switch scales := f.volume == "" && f.eligible != nil; {
+	case !scales && !full(top.node.Node):
+		return "let the program use more cores"
+	case f.volume != "":
+		return "move it or other services, or use a larger machine"
+	}
+	// All nodes of the service count, since a published port gives each replica the same share of the load.
 	largest := highest(f.replicas, func(r replica) float64 { return r.node.CPUs.Or(0) })
 	n := math.Ceil(float64(len(f.nodes)) * (min(top.busy, 1)/targetUtilization - 1))
 	how := "about"
@@ -180,8 +189,8 @@ func (f *metrics) describeNodes(replicas []replica) string {
 // mayLackCPU finds the services of which it is not sure that they get the CPU time that they need.
 func (f *metrics) mayLackCPU() (usage.Verdict, bool) {
 	if some, _ := f.where(replica.lacksCPU); len(some) > 0 {
-		return unknown(f.subject(some, "need")+" more CPU time, and the others do not",
-			"check the nodes with 'miniswarm top'"), true
+		return unknown(f.subject(some, "need")+" more CPU time, but few requests wait there",
+			"check the limit, and the nodes with 'miniswarm top'"), true
 	}
 	// A node need not be full for this: it may share a machine with others, or a limit may cover several containers.
 	held, most := f.where(func(r replica) bool {
@@ -193,7 +202,7 @@ func (f *metrics) mayLackCPU() (usage.Verdict, bool) {
 		return unknown(fmt.Sprintf("%s for a CPU %.0f%% of the time", f.subject(held, "wait"), 100*mean(held, pressure)),
 			"check for CPU limits, and for other work on the nodes or on the machines that host them"), true
 	}
-	if steady, _ := f.where(func(r replica) bool { return r.cap != "" }); len(steady) > 0 {
+	if steady, _ := f.where(func(r replica) bool { return r.cap != "" || r.node.ownShare() >= fullFrom }); len(steady) > 0 {
 		return unknown(fmt.Sprintf("%s a steady %.2f cores, but no queue is visible", f.subject(steady, "use"),
 			mean(steady, cpuOf)), "if the program cannot use more, further clients need more replicas"), true
 	}

@@ -109,6 +109,9 @@ func eligibleNodes(
 		if lately.Busy.Or(0) > use.Busy.Or(0) {
 			use = lately
 		}
+		if !use.CPUs.Known() { // it has only just joined
+			use.CPUs, use.Busy = usage.Known(float64(n.Description.Resources.NanoCPUs)/1e9), usage.Known(0)
+		}
 		nodes[n.ID] = use
 	}
 	return nodes

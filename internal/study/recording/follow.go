@@ -68,12 +68,20 @@ func follow(ctx context.Context, open Opener, path string) iter.Seq2[simulate.Fr
 type follower struct {
 	yield func(simulate.Frame, error) bool
 	// last is the leader's latest frame, and received when it came.
-	last        simulate.Frame
-	received    time.Time
+	last     simulate.Frame
+	received time.Time
+	// sent is the time of the last frame that was passed on.
+	sent        time.Time
 	lost, ended bool
 }
 
 func (f *follower) send(frame simulate.Frame, err error) bool {
+	if !frame.Time.IsZero() { // frames that were held up are older than the one that marked their return
+		if frame.Time.Before(f.sent) {
+			frame.Time = f.sent
+		}
+		f.sent = frame.Time
+	}
 	f.lost = err != nil
 	f.ended = f.ended || !f.yield(frame, err)
 	return !f.ended
