@@ -202,7 +202,8 @@ func (f *metrics) mayLackCPU() (usage.Verdict, bool) {
 		return unknown(fmt.Sprintf("%s for a CPU %.0f%% of the time", f.subject(held, "wait"), 100*mean(held, pressure)),
 			"check for CPU limits, and for other work on the nodes or on the machines that host them"), true
 	}
-	if steady, _ := f.where(func(r replica) bool { return r.cap != "" || r.node.ownShare() >= fullFrom }); len(steady) > 0 {
+	steady, _ := f.where(func(r replica) bool { return r.cap != "" || r.node.ownShare() >= fullFrom })
+	if len(steady) > 0 {
 		return unknown(fmt.Sprintf("%s a steady %.2f cores, but no queue is visible", f.subject(steady, "use"),
 			mean(steady, cpuOf)), "if the program cannot use more, further clients need more replicas"), true
 	}
