@@ -211,6 +211,15 @@ func TestBottlenecks(t *testing.T) {
 		"a limit just below one core": {
 			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.9, limit: 0.9, throttled: 1, waiting: 0.1})},
 			Throttled, "raise it", false},
+		"a node that has only just joined": {
+			stage{nodes: 2, replicas: 1, use: each(use{cpu: 2, waiting: 0.5}), unsampled: func(n, _ int) bool { return n == 1 },
+				edit: func(state *cluster.State, _ *cluster.Service) {
+					state.Snapshot().Node("node1").Description.Resources.NanoCPUs = 2e9
+				}}, NodesFull, "add replicas", false},
+		"one client at each limit": {
+			stage{nodes: 1, replicas: 4, use: each(use{
+				cpu: 0.5, limit: 0.5, throttled: 1, waiting: 0.5, open: 1, unanswered: usage.Known(1),
+			})}, Unknown, "few requests wait there", false},
 		"an unused pool on some replicas": {
 			stage{nodes: 4, replicas: 4, use: old(use{cpu: 0.01, open: 20})}, Idle, "40 open", true},
 		"a slow database behind it": {
@@ -487,6 +496,10 @@ func TestStarvedReplicasNeedAFreeNode(t *testing.T) {
 	if starved, noCPU := Starved(in); !starved || noCPU != "" {
 		t.Errorf("beside a free node: %t, %q", starved, noCPU)
 	}
+	in.Replicas[0].Samples = nil
+	if starved, noCPU := Starved(in); starved || noCPU != "" {
+		t.Errorf("without samples: %t, %q", starved, noCPU)
+	}
 }
 
 func TestOneBusyNodeDoesNotHideIdleOnes(t *testing.T) {
@@ -496,6 +509,34 @@ func TestOneBusyNodeDoesNotHideIdleOnes(t *testing.T) {
 	}
 	in.Eligible["0"] = usage.Node{CPUs: usage.Known(2), Busy: usage.Known(2)}
 	if v, _ := in.at(start); v.Advice != "add replicas, for example 4 in all" {
+		t.Error(Sentence(v))
+	}
+}
+
+func TestAdviceFitsTheClients(t *testing.T) {
+	k := usage.Known
+	proxied := usage.Replica{Requests: k(10), RequestMillis: k(800), OpenRequests: k(8)}
+	for name, c := range map[string]struct {
+		use
+		want string
+	}{
+		"none":     {use{cpu: 1}, "add replicas, for example 2 in all"},
+		"a domain": {use{cpu: 1, open: 9, unanswered: k(8), proxied: proxied}, "add replicas, for example 2 in all"},
+		"only one": {
+			use{cpu: 0.5, limit: 0.5, throttled: 1, waiting: 0.5, open: 1, unanswered: k(1)}, "raise it with --limit-cpu",
+		},
+	} {
+		in := steady(c.use, c.cpu)
+		if v, _ := in.at(start); v.Advice != c.want {
+			t.Errorf("%s: %s", name, Sentence(v))
+		}
+	}
+}
+
+func TestNewReplicasDoNotGoToAPausedNode(t *testing.T) {
+	in := steady(use{cpu: 1}, 1)
+	in.Eligible = map[string]usage.Node{"full": {CPUs: usage.Known(2), Busy: usage.Known(2), Steal: usage.Known(2)}}
+	if v, _ := in.at(start); strings.Contains(v.Advice, "add replicas") {
 		t.Error(Sentence(v))
 	}
 }
