@@ -28,7 +28,7 @@ func (f *metrics) tooFewSamples() (usage.Verdict, bool) {
 		return unknown("the replicas have only just started", "try again in a few seconds"), true
 	default:
 		return unknown(fmt.Sprintf("too few recent samples from %d of %s", f.unsampled, plural.Count(all, "replica")),
-			"a new leader needs a few seconds, and an unreachable node sends none"), true
+			"unreachable nodes send none, and the cluster must have had a leader for a few seconds"), true
 	}
 }
 

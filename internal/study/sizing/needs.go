@@ -280,7 +280,8 @@ func (s *search) obstacle(w *simulate.World) (string, error) {
 	if err := w.SetLoad(s.service, s.load); err != nil {
 		return "", err
 	}
-	if err := runUntil(s.ctx, w, w.Now().Add(tryTime)); err != nil {
+	// The usage of slow requests takes many of them to reach its level.
+	if err := runUntil(s.ctx, w, w.Now().Add(max(tryTime, min(40*s.load.Cost, 10*time.Minute)))); err != nil {
 		return "", err
 	}
 	replicas := w.Traffic().Replicas(s.service.ID)

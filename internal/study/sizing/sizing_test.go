@@ -83,6 +83,7 @@ func TestNeeds(t *testing.T) {
 	for name, c := range map[string]struct{ nodes, deploy, load, want string }{
 		"a small load":      {"3", "{}", "rate: 10", "1 on 3+0, 2 on 3+0"},
 		"one thread":        {"3", "{}", "rate: 700, cores: 1", "10 on 3+0, 10 on 3+1"},
+		"slow requests":     {"3", "{}", "rate: 10, cost: 1s, cores: 1", "15 on 3+1, 15 on 3+2"},
 		"users":             {"3", "{}", "users: 700, think: 990ms, cores: 1", "10 on 3+0, 10 on 3+1"},
 		"too few cores":     {"3", "{replicas: 30}", "rate: 2000", "8 on 3+5, 8 on 3+6"},
 		"one manager":       {"1", "{}", "rate: 100", "1 on 1+0, 2 on 1+1"},
