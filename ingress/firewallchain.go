@@ -32,8 +32,8 @@ var (
 	}
 )
 
-// acceptsWholeMesh reports whether a rule lets the mesh bypass DOCKER-USER. Versions up to 0.6 added or recommended
-// such a rule, and it returns whenever rules that were saved then are restored.
+// acceptsWholeMesh reports whether a rule lets the mesh bypass DOCKER-USER.
+// Stored by 0.6: it added or recommended such a rule, which returns whenever rules that were saved then are restored.
 func acceptsWholeMesh(rule string) bool {
 	return strings.Replace(rule, " -m comment --comment miniswarm", "", 1) == "-m connmark "+anyMeshMark+" -j ACCEPT"
 }

@@ -49,7 +49,8 @@ func possibleDataPaths(snap *cluster.Snapshot, t *cluster.Task) string {
 	return pathsOf(snap, t, func(v replicadata.Volume) bool { return !v.Config })
 }
 
-// pathsOf lists the task's replica volumes that match. A node of 0.7 does not report writes, so there all do.
+// pathsOf lists the task's replica volumes that match.
+// Stored by 0.7: tasks that list no writes, so there all match.
 func pathsOf(snap *cluster.Snapshot, t *cluster.Task, matches func(replicadata.Volume) bool) string {
 	var paths []string
 	for _, v := range replicadata.Volumes(t) {

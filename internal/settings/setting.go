@@ -157,7 +157,8 @@ func (s *Setting) Values() string {
 }
 
 // Text returns the value in labels, a choice in lower case. It returns the default if there is no value of the
-// setting's type: the API refuses others, but an older version may have stored one. labels may be nil.
+// setting's type: the API refuses others. labels may be nil.
+// Stored by 0.10: any value for a label that the release did not know.
 func (s *Setting) Text(labels map[string]string) string {
 	value := strings.TrimSpace(labels[s.Label])
 	switch {

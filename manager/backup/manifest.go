@@ -27,7 +27,7 @@ type Manifest struct {
 func Count(snap *cluster.Snapshot) map[string]int {
 	n := map[string]int{}
 	for _, k := range cluster.Kinds() {
-		// Omit empty kinds after KindConfig: older manifests lack them, and Read compares a manifest with these counts.
+		// Stored by 0.2: manifests without the kinds after KindConfig. Read compares them, so omit empty ones.
 		if k != cluster.KindCluster && (k <= cluster.KindConfig || snap.Len(k) > 0) {
 			n[k.String()] = snap.Len(k)
 		}

@@ -11,7 +11,8 @@ import (
 // format is the version that is written, and the highest that is read.
 const format = 3
 
-// ListsUnsaved reports whether [End] names missing data outside named volumes. Earlier formats have it in LeftOut.
+// ListsUnsaved reports whether [End] names missing data outside named volumes.
+// Stored by 0.7: formats 1 and 2 have it in LeftOut.
 func (i Index) ListsUnsaved() bool { return i.Format >= 3 }
 
 const (
@@ -22,7 +23,7 @@ const (
 
 // trailer returns the bytes after the last seal. Python's tarfile fails on a pax header that no entry follows.
 func trailer(format int) []byte {
-	if format < 2 {
+	if format < 2 { // Stored by 0.6: no entry follows the last seal
 		return zeros[:]
 	}
 	return append(newFile("EOF", 0).encode(), zeros[:]...)
@@ -100,11 +101,11 @@ type End struct {
 	// Complete is false if something is Missing or Inconsistent. It and Checksums are set by [Writer.Close].
 	Complete bool
 	Missing  []Omission `json:",omitempty"`
-	// Unsaved is only read. Before 0.11, missing data outside named volumes was here, and made a backup "partial".
+	// Stored by 0.10: missing data outside named volumes. It is only read, and made a backup "partial".
 	Unsaved []Omission `json:",omitempty"`
 	// Inconsistent has the groups of volumes that should be from the same point in time, but are not.
 	Inconsistent []Omission `json:",omitempty"`
-	// LeftOut is only read. Before 0.11, it added the links that leave a volume to [Index.LeftOut].
+	// Stored by 0.10: the links that leave a volume, in addition to [Index.LeftOut]. It is only read.
 	LeftOut []Omission `json:",omitempty"`
 	// Taken has the time of each volume's data, by its node's clock. The key is [Volume.Dir].
 	Taken map[string]time.Time `json:",omitempty"`

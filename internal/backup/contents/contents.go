@@ -206,7 +206,8 @@ func areExcluded(users []use) bool {
 	})
 }
 
-// reportedEmpty does not trust earlier releases, which report a size of 0 for minutes after the first write.
+// reportedEmpty reports whether a node has last seen no file in a volume.
+// Stored by 0.3: a size of 0 for minutes after the first write.
 func reportedEmpty(n *cluster.Node, name string) bool {
 	v, ok := n.Volume(name)
 	return ok && v.Size == 0 && n.FeatureLevel() >= 3

@@ -77,7 +77,8 @@ func (p *Plan) addReplicaVolumes(snap *cluster.Snapshot, base use) (uses []use, 
 	return uses, written
 }
 
-// namedVolumes returns a task's replica volumes. It also has their labels if its node has given them no names.
+// namedVolumes returns a task's replica volumes.
+// Stored by 0.7: a task has their labels, although its node has given them no names.
 func namedVolumes(snap *cluster.Snapshot, t *cluster.Task) []replicadata.Volume {
 	n := snap.Node(replicadata.Home(t))
 	if isOld := n != nil && !replicadata.AreNamedOn(n); isOld || !replicadata.Kept(snap, snap.Service(t.ServiceID)) {

@@ -16,7 +16,7 @@ import (
 
 // This file is for monitoring backups: it reports when the last full backup is overdue or lacks data.
 
-// lacksSeparator precedes [cluster.Backup.Lacks] in the host's name, in a record made before 0.8.
+// Stored by 0.7: [cluster.Backup.Lacks] follows the host's name and lacksSeparator.
 const lacksSeparator = "; it lacks "
 
 // BackupLacks returns the data that a backup lacks. Only releases before 0.11 recorded such backups.

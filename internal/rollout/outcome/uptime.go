@@ -54,9 +54,10 @@ func Outlived(t, replaced *cluster.Task, period time.Duration) bool {
 	return Uptime(t, replaced) > period
 }
 
-// guessUptime stands in for RunningSince where that is not stored: beside older managers, outside of updates, and for
-// a task that completed without reporting RUNNING. It can include the time until the task was ready, and a pull unless
-// the task is a restart or replaced is known.
+// guessUptime stands in for RunningSince where that is not stored: outside of updates, and for a task that completed
+// without reporting RUNNING. It can include the time until the task was ready, and a pull unless the task is a restart
+// or replaced is known.
+// Stored by 0.9: no task has RunningSince.
 func guessUptime(t, replaced *cluster.Task) time.Duration {
 	diedStarting := t.Status.Message == string(swarm.TaskStateStarting) // it keeps the message of its last step
 	if diedStarting || refusedByNode(t) {

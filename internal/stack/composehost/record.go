@@ -94,7 +94,7 @@ func (h Host) record(ctx context.Context, p api.ComposeProject, req api.TakeOver
 		Networks: map[string]network.CreateOptions{}, Containers: map[string]*recordedContainer{},
 	}
 	maps.Copy(r.Networks, old.Networks)
-	// Without any of these signs, 0.8 has taken the project over already, and its earlier state is unknown.
+	// Stored by 0.8: a project that was taken over and has none of these signs. Its earlier state is unknown.
 	isOriginal := old.Project != "" || len(p.Networks) > 0
 	for _, id := range slices.Concat(req.Stop...) {
 		have, err := h.Engine.Inspect(ctx, id)

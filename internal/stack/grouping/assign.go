@@ -265,7 +265,7 @@ func writtenVolume(snap *cluster.Snapshot, serviceID, node string) string {
 			continue
 		}
 		for _, v := range replicadata.Volumes(t) {
-			if v.HasData() || !replicadata.AreNamedOn(snap.Node(t.NodeID)) { // an older node does not report writes
+			if v.HasData() || !replicadata.AreNamedOn(snap.Node(t.NodeID)) { // Stored by 0.7: tasks list no writes
 				return v.Name
 			}
 		}

@@ -154,7 +154,7 @@ func (e *edit) paths() []string {
 		for _, l := range []listing{old, e.next} {
 			for path := range l {
 				was, next := old[path], e.next[path]
-				if was.Text = next.Text; was != next { // listings of 0.6 lack that field
+				if was.Text = next.Text; was != next { // Stored by 0.6: listings without that field
 					differs[path] = true
 				}
 			}

@@ -14,9 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
 )
 
-// Containers from before 0.8, and those of a service that had no replica volumes then, have real anonymous volumes and
-// files of their own. The store adopts such a directory: the named volume points to it by a [handover], and gets it
-// when the container has stopped.
+// Stored by 0.7: containers with real anonymous volumes and files of their own. A service that had no replica volumes
+// at their start has them too. The store adopts such a directory: the named volume points to it by a [handover], and
+// gets it when the container has stopped.
 
 // candidate is a directory that may have a replica's data.
 type candidate struct {

@@ -54,7 +54,8 @@ const (
 type record struct {
 	volumecopy.Copy
 	Labels map[string]string `json:",omitempty"`
-	// Host is the path that the files are for, if any. A record of 0.7 has only Directory.
+	// Host is the path that the files are for, if any.
+	// Stored by 0.7: a record that has only Directory.
 	Host      volumecopy.HostPath `json:",omitzero"`
 	Directory string              `json:",omitempty"`
 	// Ancestors and MayExpire are those of the source, see [volumecopy.Info].

@@ -96,4 +96,5 @@ func Is(state State, n *cluster.Node, path string) bool {
 }
 
 // Reports says whether a node's version reports missing paths.
+// Stored by 0.8: the description of a node that has been Down since then names none, whatever the node lacks.
 func Reports(n *cluster.Node) bool { return n.FeatureLevel() >= 8 }

@@ -139,6 +139,7 @@ func WithPaths(labels map[string]string, paths, written []string) map[string]str
 }
 
 // AreNamedOn reports whether a node keeps replica volumes under their names. n may be nil.
+// Stored by 0.7: the tasks of a node that has been Down since then list replica volumes, but no writes to them.
 func AreNamedOn(n *cluster.Node) bool {
 	return n != nil && n.FeatureLevel() >= 7
 }

@@ -436,7 +436,7 @@ func (d *decision) unusedWithSize(id string, size int64) bool {
 
 // hasReliableSizes reports whether the volume sizes in a node's report are current. n may be nil.
 func hasReliableSizes(n *cluster.Node) bool {
-	if n == nil || n.FeatureLevel() < 3 { // earlier releases report a size of 0 for minutes after the first write
+	if n == nil || n.FeatureLevel() < 3 { // Stored by 0.3: a size of 0 for minutes after the first write
 		return false
 	}
 	return n.Status.State == swarm.NodeStateReady && !n.EngineGone()

@@ -111,7 +111,7 @@ func (ix *Index) hasCopy(snap *cluster.Snapshot, p Place) bool {
 // mayHaveFiles is false only if the node reports the volume as empty.
 func mayHaveFiles(snap *cluster.Snapshot, p Place) bool {
 	n := snap.Node(p.Node)
-	if n == nil || n.FeatureLevel() < 3 {
+	if n == nil || n.FeatureLevel() < 3 { // Stored by 0.3: a size of 0 for minutes after the first write
 		return true
 	}
 	v, has := n.Volume(p.Volume)

@@ -13,7 +13,8 @@ import (
 // the constraints of the others, its sharers. This file collects those constraints.
 
 // LabelSharers has, as a JSON list of lists, the constraints of other services that will mount one of a service's
-// volumes. Commands before 0.7 write it in place of a placement group.
+// volumes.
+// Stored by 0.6: services have it in place of a placement group.
 const LabelSharers = "io.miniswarm.constraints-of-sharers"
 
 // constraintsOfSharers returns the constraints of the other services that mount the task's volumes, as far as some node

@@ -13,8 +13,8 @@ import (
 // data, and are removed with their node. So the recovery marks the volume instead, with an entry for the old node in
 // [cluster.Volume.Outdated].
 
-// Unrestored reports whether the entry stands for a volume that a recovery has not brought back. Version 0.5
-// had no field for that, and recorded only a move from the node to itself.
+// Unrestored reports whether the entry stands for a volume that a recovery has not brought back.
+// Stored by 0.5: a move from the node to itself, in place of the field.
 func Unrestored(o cluster.OutdatedVolume) bool { return o.Unrestored || o.Node == o.MovedTo }
 
 // UnrestoredOn returns the old node's name and a hint on how to import or discard the data, if disaster recovery did

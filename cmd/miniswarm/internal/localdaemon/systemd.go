@@ -59,6 +59,7 @@ func Units(executable string) map[string][]byte {
 }
 
 // isGeneratedUnit reports whether this or an earlier version wrote a unit, and nobody has added to it.
+// Stored by 0.10: a unit may lack lines that later releases have added.
 func isGeneratedUnit(text []byte) bool {
 	known := strings.Split(string(unit), "\n")
 	for line := range strings.SplitSeq(string(text), "\n") {
