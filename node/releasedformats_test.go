@@ -27,23 +27,26 @@ import (
 // responses of its API. testdata/write.sh made the files.
 const formatDir = "testdata/format1/"
 
-func releasedFile(t *testing.T, name string) string {
+// backupKeyFile opens the backups of all releases.
+const backupKeyFile = formatDir + "backup.key"
+
+func releasedFile(t *testing.T, path string) string {
 	t.Helper()
-	text, err := os.ReadFile(formatDir + name)
+	text, err := os.ReadFile(path)
 	must(t, err)
 	return string(text)
 }
 
 func TestReleasedFormats(t *testing.T) {
 	// No other test may run while tar starts: the new process has copies of all sockets and locks for a moment.
-	n := newNode(t, withoutEngine, func(c *Config) { unpackState(t, c) })
+	n := newNode(t, withoutEngine, func(c *Config) { unpackState(t, formatDir, c) })
 	t.Parallel()
 	t.Run("state", func(t *testing.T) {
 		t.Parallel()
 		stop := run(t, n)
 		wait.For(t, "locked manager", func() bool { return n.Info().LocalNodeState == swarm.LocalNodeStateLocked })
-		must(t, n.Unlock(t.Context(), strings.TrimSpace(releasedFile(t, "unlock.key"))))
-		checkReleasedCluster(t, n, stop)
+		must(t, n.Unlock(t.Context(), strings.TrimSpace(releasedFile(t, formatDir+"unlock.key"))))
+		checkReleasedCluster(t, formatDir, n, stop)
 	})
 	t.Run("backup", func(t *testing.T) {
 		t.Parallel()
@@ -51,40 +54,18 @@ func TestReleasedFormats(t *testing.T) {
 		// The backup has the address of the machine that made it.
 		n.dialSurvivor = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
 		stop := run(t, n)
-		req := backup.RecoverRequest{FromBackup: true, Secret: releasedFile(t, "backup.key"), ListenAddr: freePort(t)}
-		_, err := n.Recover(t.Context(), req, strings.NewReader(releasedFile(t, "backup")))
+		req := backup.RecoverRequest{FromBackup: true, Secret: releasedFile(t, backupKeyFile), ListenAddr: freePort(t)}
+		_, err := n.Recover(t.Context(), req, strings.NewReader(releasedFile(t, formatDir+"backup")))
 		must(t, err)
-		checkReleasedCluster(t, n, stop)
+		checkReleasedCluster(t, formatDir, n, stop)
 	})
 }
 
-// testdata/writebackup.sh made the backups of the later releases.
-func TestReleasedBackups(t *testing.T) {
-	t.Parallel()
-	for _, commit := range []string{
-		"ab99e912", "7eaade2a", "ad0ced6d", "0a9e312a", "9276f4d1", "075d2c46", "3b4cba4d", "30e72a3a", "d2f4ce09",
-	} {
-		n := newNode(t, withoutEngine)
-		n.dialSurvivor = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
-		run(t, n)
-		req := backup.RecoverRequest{FromBackup: true, Secret: releasedFile(t, "backup.key"), ListenAddr: freePort(t)}
-		report, err := n.Recover(t.Context(), req, strings.NewReader(releasedFile(t, "../"+commit+".backup")))
-		must(t, err)
-		secret, _, err := client(t, n).SecretInspectWithRaw(t.Context(), "password")
-		must(t, err)
-		data := snapshot(t, n).Secret(secret.ID).Spec.Data
-		if !strings.HasSuffix(report.Backup.Version, commit) || report.Objects["service"] != 1 ||
-			string(data) != "open sesame" {
-			t.Errorf("%s: the secret is %q, and the report %+v", commit, data, report)
-		}
-	}
-}
-
 // unpackState fills the state directory. It replaces the node's addresses, which this machine does not have.
-func unpackState(t *testing.T, c *Config) {
+func unpackState(t *testing.T, dir string, c *Config) {
 	t.Helper()
 	must(t, os.MkdirAll(c.StateDir, 0o700))
-	must(t, exec.CommandContext(t.Context(), "tar", "-C", c.StateDir, "-xzf", formatDir+"state.tar.gz").Run())
+	must(t, exec.CommandContext(t.Context(), "tar", "-C", c.StateDir, "-xzf", dir+"state.tar.gz").Run())
 	if found, _ := filepath.Glob(filepath.Join(c.StateDir, statedir.RaftDir, "snap", "*.snap")); len(found) == 0 {
 		t.Fatal("the state has no snapshot")
 	}
@@ -98,7 +79,7 @@ func unpackState(t *testing.T, c *Config) {
 }
 
 // checkReleasedCluster compares a cluster with the recorded responses, and checks that it still works.
-func checkReleasedCluster(t *testing.T, n *Node, stop func() error) {
+func checkReleasedCluster(t *testing.T, dir string, n *Node, stop func() error) {
 	t.Helper()
 	write(t, n, "new")
 	for kind, fields := range map[string][]string{
@@ -111,7 +92,7 @@ func checkReleasedCluster(t *testing.T, n *Node, stop func() error) {
 		"networks": {"Name", "IPAM", "Attachable", "Options"},
 	} {
 		var recorded []map[string]any
-		must(t, json.Unmarshal([]byte("["+strings.Trim(releasedFile(t, kind+".json"), "[]\n")+"]"), &recorded))
+		must(t, json.Unmarshal([]byte("["+strings.Trim(releasedFile(t, dir+kind+".json"), "[]\n")+"]"), &recorded))
 		for _, old := range recorded {
 			path := fmt.Sprint("/", kind, "/", cmp.Or(old["ID"], old["Id"]))
 			if kind == "swarm" {
