@@ -57,7 +57,11 @@ func valueText(v reflect.Value) string {
 
 func fieldTexts(v reflect.Value) (texts []string) {
 	for field, value := range v.Fields() {
-		if field.IsExported() && !value.IsZero() {
+		switch {
+		case !field.IsExported(), value.IsZero():
+		case field.Anonymous && value.Kind() == reflect.Struct:
+			texts = append(texts, fieldTexts(value)...)
+		default:
 			texts = append(texts, field.Name+":"+valueText(value))
 		}
 	}
