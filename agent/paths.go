@@ -11,12 +11,8 @@ import (
 	"syscall"
 )
 
-// servePaths returns a handler that runs inspect on the bind mount sources that the leader lists. It assumes that the
-// daemon and the engine see the same file system, as mounting secrets does.
-func servePaths[T any](inspect func(paths []string) T) http.HandlerFunc {
-	return servePathQuery(func(_ context.Context, paths []string) T { return inspect(paths) })
-}
-
+// servePathQuery returns a handler that runs inspect on the bind mount sources that the leader lists. It assumes that
+// the daemon and the engine see the same file system, as mounting secrets does.
 func servePathQuery[Q, T any](inspect func(context.Context, Q) T) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var query Q

@@ -354,8 +354,7 @@ func (s *session) activate() bool {
 	return true
 }
 
-// deactivate removes the session. It returns when its streams have ended, or
-// belong to the next session.
+// deactivate removes the session. It returns when its streams have ended, or belong to the next session.
 func (s *session) deactivate() {
 	d := s.d
 	defer d.endStreams(s) // closes connections, which might block, so not under the lock
