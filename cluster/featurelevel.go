@@ -11,9 +11,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// Feature levels make it safe to run two neighboring releases during an upgrade. They also decide when a downgrade is no
-// longer possible: a manager below the cluster's level cannot read the Raft log. A node's level is all that says what it
-// can do. Each release raises [MinFeatureLevel], and deletes the features up to it.
+// Feature levels make it safe to run two neighboring releases during an upgrade. They also decide when a downgrade is
+// no longer possible: a manager below the cluster's level cannot read the Raft log. A node's level is all that says
+// what it can do. Each release raises [MinFeatureLevel], and deletes the features up to it.
 
 // FeatureLevel says what a version of miniswarm can store and run. Each level includes the ones below it.
 //

@@ -41,8 +41,9 @@ func encodeForAll(snap *cluster.Snapshot, id codec.ProposalID, txn *cluster.Txn)
 
 func isNotOfNode(c cluster.Change) bool { return c.Kind != cluster.KindNode }
 
-// featureOfSpecs returns the newest feature that txn brings into a service's spec or a node's description. A feature that
-// the spec had before does not count: an older leader may have stored it, and refusing now would stop the orchestrator.
+// featureOfSpecs returns the newest feature that txn brings into a service's spec or a node's description. A feature
+// that the spec had before does not count: an older leader may have stored it, and refusing now would stop the
+// orchestrator.
 func featureOfSpecs(snap *cluster.Snapshot, txn *cluster.Txn) (newest cluster.Feature) {
 	for i := range txn.Changes {
 		if alwaysEncrypts(txn.Changes[i].Node) && snap.CheckFeature(cluster.FeaturePublicEncryption) == nil {

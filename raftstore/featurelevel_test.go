@@ -54,7 +54,9 @@ func commit(t *testing.T, s *cluster.State, change cluster.Change) (blocking []s
 func TestChangesWaitForEveryManager(t *testing.T) {
 	const manager, worker = swarm.NodeRoleManager, swarm.NodeRoleWorker
 	plain, newField, newLabel := &cluster.Service{}, &cluster.Service{CountInFile: true}, &cluster.Service{}
-	newLabel.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Labels: map[string]string{cluster.LabelDomainname: "a"}}
+	newLabel.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+		Labels: map[string]string{cluster.LabelDomainname: "a"},
+	}
 	for svc, needs := range map[*cluster.Service]cluster.FeatureLevel{
 		plain: cluster.MinFeatureLevel, newField: cluster.CurrentFeatureLevel, newLabel: cluster.CurrentFeatureLevel,
 	} {
@@ -92,7 +94,8 @@ func TestAnOldManagerCanReportItsUpgrade(t *testing.T) {
 		t.Fatal("the old manager blocks its own report")
 	}
 	blocking := commit(t, s, createConfig("x", 1).Changes[0])
-	if snap := s.Snapshot(); blocking != nil || snap.FeatureLevel() != cluster.MinFeatureLevel || !snap.Cluster().PastLevel2 {
+	snap := s.Snapshot()
+	if blocking != nil || snap.FeatureLevel() != cluster.MinFeatureLevel || !snap.Cluster().PastLevel2 {
 		t.Errorf("blocked by %v, and the cluster is %+v", blocking, snap.Cluster())
 	}
 }

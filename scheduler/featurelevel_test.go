@@ -11,7 +11,8 @@ import (
 )
 
 func TestANodeThatIsTooOldGetsNoTask(t *testing.T) {
-	for level, want := range map[cluster.FeatureLevel]int{1: 0, cluster.MinFeatureLevel - 1: 0, cluster.MinFeatureLevel: 1} {
+	tasks := map[cluster.FeatureLevel]int{1: 0, cluster.MinFeatureLevel - 1: 0, cluster.MinFeatureLevel: 1}
+	for level, want := range tasks {
 		n, a := &cluster.Node{}, New()
 		n.ID, n.Status.State, n.Description.Engine.EngineVersion = "n", swarm.NodeStateReady, "28.5.0"
 		n.Description = cluster.WithFeatureLevel(n.Description, level)

@@ -118,7 +118,8 @@ func Starved(in Input) (starved bool, noCPU string) {
 		return starved, ""
 	}
 	onFull, starved := f.where(func(r replica) bool {
-		return r.cap != "" && full(r.node.Node) && (r.cap != Throttled || r.node.ownShare() >= 0.25)
+		hasSmallLimit := r.cap == Throttled && r.node.ownShare() < 0.25
+		return r.cap != "" && full(r.node.Node) && !hasSmallLimit
 	})
 	if starved {
 		noCPU = f.describeNodes(onFull)

@@ -155,7 +155,8 @@ func TestBottlenecks(t *testing.T) {
 			stage{nodes: 1, replicas: 4, use: each(use{cpu: 0.49, limit: 0.5, throttled: 0.7, waiting: 0.5})},
 			NodesFull, "node0 is full", true},
 		"a full node beside an empty one": {
-			stage{nodes: 2, replicas: 1, use: each(use{cpu: 2, waiting: 0.5})}, NodesFull, "add replicas, for example 2 in all", false},
+			stage{nodes: 2, replicas: 1, use: each(use{cpu: 2, waiting: 0.5})},
+			NodesFull, "add replicas, for example 2 in all", false},
 		"an empty node that a constraint excludes": {
 			stage{nodes: 2, replicas: 1, use: each(use{cpu: 2}), edit: func(_ *cluster.State, s *cluster.Service) {
 				s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==node0"}}

@@ -26,16 +26,21 @@ func full(n usage.Node) bool { return n.Busy.Per(n.CPUs).Or(0) >= fullFrom }
 func (r replica) findCap() (code string, busy float64) {
 	used, waiting := r.CPU.Per(r.CPULimit).Or(0), r.Waiting.Or(0)
 	// A request that needs more than one period's quota is throttled even in a quiet replica.
-	if used >= 0.8 && r.Throttled.Or(0) >= 0.25 || used >= 0.9 && !r.Throttled.Known() {
+	atLimit := used >= 0.8 && r.Throttled.Or(0) >= 0.25
+	if !r.Throttled.Known() {
+		atLimit = used >= 0.9
+	}
+	if atLimit {
 		return Throttled, used
 	}
 	// A quiet replica waits too, for the little that it needs.
-	starved := waiting >= 0.5 || r.cpu >= 0.02 && waiting >= 0.2 && r.cpu+waiting >= 0.5
+	busyAndWaiting := r.cpu >= 0.02 && waiting >= 0.2 && r.cpu+waiting >= 0.5
+	starved := waiting >= 0.5 || busyAndWaiting
 	fillsIt := r.node.ownShare() >= 0.5 && waiting >= min(r.cpu/2, 0.1)
 	if !r.Waiting.Known() { // the kernel reports no CPU pressure
 		fillsIt = r.node.ownShare() >= 0.25 || r.cpu >= 0.25
 	}
-	if full(r.node.Node) && (starved || fillsIt) {
+	if wantsMore := starved || fillsIt; wantsMore && full(r.node.Node) {
 		return NodesFull, r.node.busy()
 	}
 	// Usage follows the arrival of requests, unless the program's threads run all the time. A thread that shares its
@@ -54,7 +59,8 @@ func (r replica) findCap() (code string, busy float64) {
 // CPU pressure shows it too, but a limit below one core causes pressure even for a single request.
 func (r replica) queues() bool {
 	unseen := r.OpenConnections.Or(0) == 0 || !r.Unanswered.Known()
-	return unseen || r.cap == NodesFull && r.limit() >= 1 || r.waiting >= 1.5*max(1, r.cpu)
+	underPressure := r.cap == NodesFull && r.limit() >= 1
+	return unseen || underPressure || r.waiting >= 1.5*max(1, r.cpu)
 }
 
 // lacksCPU needs a queue at a program's cap: usage alone cannot tell one thread from many that happen to use one core.
