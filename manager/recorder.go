@@ -7,9 +7,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/raftstore"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // A recording is a sequence of frames ([simulate.Frame]). The first is a full frame, with the cluster's whole state.

@@ -18,8 +18,8 @@ import (
 	"crypto/x509"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/lab/claim"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
-	"github.com/miniswarm/miniswarm/lab/claim"
 	"github.com/miniswarm/miniswarm/raftstore/internal/storetest"
 )
 

@@ -37,7 +37,7 @@ swarm="$on_oldest go test -count=1 -timeout 60m ./test/oracle -run TestScripts"
 # The known differences are those of one engine.
 compose="MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=28.5 go test -count=1 -timeout 60m ./test/oracle/compose -run TestAgainst"
 swarmkit="go -C scheduler/swarmkit test -timeout 40m -parallel 100 ."
-browser_and_packaging=("go test -tags browser ./ui -run TestPage" "go -C packaging test ./...")
+browser_and_packaging=("go test -tags browser ./internal/ui -run TestPage" "go -C packaging test ./...")
 race="CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -timeout 40m $race_packages"
 with_variants="./raftstore/... ./cluster/... ./ingress ./node ./node/internal/recovery ./manager/backup"
 all_packages=(
@@ -132,8 +132,8 @@ lint)
 	go -C packaging run ./site -vet
 	go run ./internal/testkit/crossvet darwin/arm64 windows/amd64
 	go tool staticcheck -tags browser ./...
-	shellcheck {packaging,node/testdata,scripts,test/images,lab,test/vms/testdata}/*.sh test/images/*.entrypoint .ci/run
-	tsc -p ui
+	shellcheck {packaging,node/testdata,scripts,test/images,internal/lab,test/vms/testdata}/*.sh test/images/*.entrypoint .ci/run
+	tsc -p internal/ui
 	make --no-print-directory vuln
 	;;
 bench)

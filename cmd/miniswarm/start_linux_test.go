@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // On a machine without a daemon, init starts one, says so, and the cluster is there. The daemon outlives the command.

@@ -15,9 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
-	"github.com/miniswarm/miniswarm/simulate"
-	"github.com/miniswarm/miniswarm/ui"
+	"github.com/miniswarm/miniswarm/internal/ui"
 )
 
 // defaultSandboxNodes is the size of the sandbox that the web UI offers beside a cluster or a recording.

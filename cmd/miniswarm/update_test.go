@@ -5,7 +5,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/lab/claim"
+	"github.com/miniswarm/miniswarm/internal/lab/claim"
 )
 
 func TestUpdateExplainsSpecialValues(t *testing.T) {

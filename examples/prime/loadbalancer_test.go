@@ -12,8 +12,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/examples/prime/load/loadgen"
 	"github.com/miniswarm/miniswarm/ingress/lb"
+	"github.com/miniswarm/miniswarm/internal/lab/claim"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
-	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
 // startProcess starts this service as a process of its own and waits until it listens.

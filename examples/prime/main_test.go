@@ -20,7 +20,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/miniswarm/miniswarm/lab/claim"
+	"github.com/miniswarm/miniswarm/internal/lab/claim"
 )
 
 // TestMain lets the test binary stand in for the service when it is started with PRIME_TEST_RUN set, so that signals

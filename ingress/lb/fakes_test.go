@@ -13,8 +13,8 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/internal/lab/claim"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
-	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
 func TestMain(m *testing.M) {

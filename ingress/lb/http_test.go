@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/lab/claim"
 	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
-	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
 // httpServer is a backend that counts the requests it saw.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/miniswarm/miniswarm/internal/lab/claim"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
-	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }

@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/simulate"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 )
 
 // This file checks that the proxy ports are free. For the domain check of a deployment, see rollouts.go.

@@ -19,11 +19,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/servicetable"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // These endpoints serve dry runs: they apply a change to a world, a simulated copy of the cluster, run the real planner

@@ -16,9 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumetransfer"
 	"github.com/miniswarm/miniswarm/orchestrator"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // Manager is all that the endpoints need of an active manager. Package node implements it.

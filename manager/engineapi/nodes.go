@@ -18,10 +18,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/scheduler"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // storedClientNode returns what clients see of a stored node.

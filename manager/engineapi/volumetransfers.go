@@ -6,8 +6,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumetransfer"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // These endpoints start, cancel and inspect transfers: moves or copies of a volume to another node. The leader's

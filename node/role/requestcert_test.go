@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/lab/claim"
+	"github.com/miniswarm/miniswarm/internal/lab/claim"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 

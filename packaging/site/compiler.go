@@ -15,7 +15,7 @@ import (
 // This file compiles the "engine" of the static site: the web UI's Go backend, with the simulator, as a WebAssembly
 // module that runs in the browser. It is unrelated to Docker Engine.
 
-const engine = "./ui/internal/engine"
+const engine = "./internal/ui/internal/engine"
 
 // compilerFlags disable inlining, which makes the module an eighth smaller. The runtime keeps inlining, because its
 // speed affects all other code.

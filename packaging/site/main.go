@@ -68,10 +68,10 @@ func run(out string, vet bool) error {
 	return nil
 }
 
-// pageFiles returns the files of ui/page by name, with those of ui/site added or in their place.
+// pageFiles returns the files of internal/ui/page by name, with those of internal/ui/site added or in their place.
 func pageFiles() (map[string][]byte, error) {
 	files := map[string][]byte{}
-	for _, dir := range []string{"ui/page", "ui/site"} {
+	for _, dir := range []string{"internal/ui/page", "internal/ui/site"} {
 		entries, err := os.ReadDir(filepath.Join(root, dir))
 		if err != nil {
 			return nil, err
@@ -86,7 +86,7 @@ func pageFiles() (map[string][]byte, error) {
 	for name, after := range map[string]string{"head.html": "</title>\n", "body.html": "<body>\n"} {
 		first, rest, ok := bytes.Cut(files["index.html"], []byte(after))
 		if !ok {
-			return nil, fmt.Errorf("ui/page/index.html lacks %q, after which ui/site/%s belongs", after, name)
+			return nil, fmt.Errorf("internal/ui/page/index.html lacks %q, after which internal/ui/site/%s belongs", after, name)
 		}
 		files["index.html"] = fmt.Appendf(nil, "%s%s%s%s", first, after, files[name], rest)
 		delete(files, name)

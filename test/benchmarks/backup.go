@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 func backupFlags(f *flag.FlagSet) func(context.Context, *table) error {

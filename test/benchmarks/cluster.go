@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // clusterBenchmark has the measurements that need hosts with engines.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 func databaseFlags(f *flag.FlagSet) func(context.Context, *table) error {

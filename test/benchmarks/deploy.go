@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // deployBenchmark measures the way from a project's directory to the cluster, with the commands that a user types. Its

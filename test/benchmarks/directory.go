@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 func directoryFlags(f *flag.FlagSet) func(context.Context, *table) error {

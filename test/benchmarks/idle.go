@@ -15,7 +15,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // settleFor is how long a cluster is left alone before it counts as idle. The leader probes new replicas at growing

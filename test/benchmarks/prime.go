@@ -14,9 +14,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/examples/prime/load/loadgen"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/lab"
 	samples "github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 const (

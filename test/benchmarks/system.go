@@ -20,7 +20,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // defaultEngine is the version of Docker Engine on the hosts, unless [lab.EngineVariable] names another.

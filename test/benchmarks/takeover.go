@@ -9,7 +9,7 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // This file measures a client's longest wait in a takeover, and when Docker Compose recreates the same project.

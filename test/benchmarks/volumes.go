@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 func volumesFlags(f *flag.FlagSet) func(context.Context, *table) error {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // The simulator and the rules of the diagnosis could be wrong together, so this follows the advice with a real server.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // A full backup meets a reader that stalls, the death of its manager, and 200,000 files.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // The copies of a service's volumes agree only if all its replicas were paused at one instant.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // A project that began on one server keeps working, unchanged, when another node becomes available.

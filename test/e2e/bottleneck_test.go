@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/examples/prime/load/loadgen"
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // diagnosisLag is the time within which the diagnosis follows a change (docs/monitoring.md). Before that, "idle" may be

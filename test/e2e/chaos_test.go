@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/testkit/labnet"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // gateScript is the gate's sample. The gate has no other test of most of these events.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 var chaosHosts = []string{"vm1", "vm2", "vm3"}

@@ -19,8 +19,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // Swarm's tools find the containers of services by these labels. miniswarm sets the same ones.

@@ -6,9 +6,9 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // diskStack has a project on vm1, whose ./data is a link into a disk that vm2 lacks.

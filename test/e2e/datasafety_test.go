@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // deployFrom deploys a file from a directory of vm1, and returns all output.

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/testkit/bindtest"
 	"github.com/miniswarm/miniswarm/internal/testkit/pebbletest"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // TestDNSChallenge issues and renews a name and its wildcard with port 80 closed, split DNS and a killed leader.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // The stock docker command works on a node's socket. It finds the cluster there, and beside it the node's own engine.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // bypassingRelease is the last release whose published ports bypass DOCKER-USER.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // diagnosis is what 'miniswarm doctor --format json' prints.

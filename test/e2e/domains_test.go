@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // domainLab is a cluster of three nodes in which service shop, a witness, has the domain shop.test.

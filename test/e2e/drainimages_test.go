@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // A drain or move stops no replica whose next node cannot get its image, and each piece of its advice works.

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 func TestEngineDNSSettingAndLostBridge(t *testing.T) {

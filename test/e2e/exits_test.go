@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // A release's outcome depends on what it has changed, and a migration's on its exit code.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 func TestAFullDiskExpiresOnlyWhatSeveralReplicasLeft(t *testing.T) {

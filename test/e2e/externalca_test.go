@@ -17,7 +17,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // Debian's CFSSL, with the configuration of the example, signs the certificates of a cluster from init on. Then it is

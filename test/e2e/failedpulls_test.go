@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 func TestReleaseOutlastsFailedPulls(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // Nodes of 0.9 keep their containers. Such a manager blocks changes, and such a worker gets no new tasks.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/versions"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 func TestFirstHealthCheck(t *testing.T) {

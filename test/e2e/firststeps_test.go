@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/testkit/labnet"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // expectSwarmNamed runs init or join on a host whose engine is in a Docker Swarm. It returns the command that is

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // startForward runs "service forward" on this machine, through the daemon of a host. It returns the local addresses,

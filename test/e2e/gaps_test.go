@@ -20,8 +20,8 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 const (

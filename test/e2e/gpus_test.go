@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // gpuStandIns replace NVIDIA's programs and its CDI specification. The real ones read the same variables.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/testkit/pebbletest"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // blogFile is the project that docs/deploying.md finds running under Compose.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/versions"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // Peers get the virtual IP for every name of a service, also on the node of its replica. The replica itself gets

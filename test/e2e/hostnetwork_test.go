@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // Two machines are in 10.0.0.0/24, filter their input and reverse paths, and have ndots in their resolv.conf. The

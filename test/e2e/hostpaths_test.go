@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // A user's directory and file go through every kind of transfer, and none of the user's files is deleted.

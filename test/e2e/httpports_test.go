@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // Files without a domain or a start period get true results too.

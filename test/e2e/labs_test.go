@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // Tests run on the network cloud, unless they need one segment, or networkVariable names the other.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/study/walkthrough"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // observerScript counts the data of requests and replies that passes a host. Health checks send no data.

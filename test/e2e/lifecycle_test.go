@@ -19,7 +19,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/health/notify"
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // appsVariable chooses the applications of TestLifecycle: "all", or the name of one. `make apps` sets it.

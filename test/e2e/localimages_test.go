@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // Users learn of "image push" when they need it, and a pushed image hides no other one.

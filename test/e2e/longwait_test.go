@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // The commands wait side by side, because each takes half a minute. Then the test undoes their changes.

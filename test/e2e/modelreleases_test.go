@@ -15,7 +15,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // modelStack is a model server with a queue and its workers (testdata/predict), under steady traffic.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // What replicas write through links, disks, subpaths and nested mounts is back after a move and after a recovery,

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // receiver is a chat service's hook in the lab's network.

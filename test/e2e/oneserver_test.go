@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // A project that was deployed on its only server outlives that server, and the next one.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // cleanRoot makes /run/root on a host. It has the distribution's programs, but no packages, no Go and no checkout.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/testkit/labnet"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 var sizesRelease = flag.String("sizes.release", "",

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/testkit/labnet"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // Doctor names a path that silently drops large packets, and its hint ends the hang. It reports no hang where nodes

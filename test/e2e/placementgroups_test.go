@@ -8,7 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // groupFile writes a Compose file whose services can use the anchor "app" and the volumes "files" and "rows".

@@ -10,8 +10,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // A stack of 0.6 keeps its containers through the upgrade, and then gets init services, pid: host and a long name.

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // diskCluster has hosts that keep everything on disks of their own. vm1 is the manager and vm2 a worker. vm3 is a

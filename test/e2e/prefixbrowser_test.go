@@ -13,7 +13,7 @@ import (
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/chromedp"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 const prefixedPrometheus = `services:

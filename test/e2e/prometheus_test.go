@@ -15,7 +15,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // Debian's Prometheus runs with the configuration of the example. It finds nodes, services and tasks through the socket

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/testkit/labnet"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 const vxlanPackets = "udp dport 4789"

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // The only machine of a cluster is lost. One command on an empty one brings back its services with their volumes and

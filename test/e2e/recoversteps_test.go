@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // Two nodes are lost. Each had a volume of a global service, and one of a service with two replicas. The commands that

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // pgbenchRun is a second of pgbench with one client, or less if the database went away.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // On a machine where each iptables command takes 3 s, init and doctor still check the firewall, and the first task of a

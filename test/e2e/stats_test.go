@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // awaitStats waits until the figures of a service or a node are right.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // composeProject is a project that only vm1 has, with each kind of mount. vm2 is idle, so the scheduler prefers it.

@@ -31,17 +31,17 @@ var order = []string{
 	"scheduler", "ingress",
 	"internal/metrics", "internal/service", "internal/volume", "internal/image", "internal/rollout", "internal/https",
 	"internal/load",
-	"orchestrator", "internal/job", "simulate", "internal/admission",
+	"orchestrator", "internal/job", "internal/simulate", "internal/admission",
 	"internal/access", "internal/stack", "internal/transfer", "internal/health", "internal/backup", "internal/client",
 	"internal/study",
 	"raftstore", "agent", "manager", "node",
-	"lab", "examples", "ui", "cmd", "internal/testkit", "test",
+	"internal/lab", "examples", "internal/ui", "cmd", "internal/testkit", "test",
 }
 
 // forbidden has the imports that the order would allow: the first of a pair does not import the second.
 var forbidden = [][2]string{
-	{"manager", "agent"}, // they talk only through cluster/protocol
-	{"lab", "node"},      // the lab runs the binary, of any release
+	{"manager", "agent"},     // they talk only through cluster/protocol
+	{"internal/lab", "node"}, // the lab runs the binary, of any release
 }
 
 // withoutExtras can be read without any of the extras in README.md, because they depend only on each other.
@@ -53,7 +53,7 @@ var withoutExtras = []string{
 // deciders, and all that they import, compute values from values: no I/O, no clock, no goroutines. Of other modules
 // and the standard library they may use only pureImports.
 var deciders = []string{
-	"cluster", "scheduler", "orchestrator", "simulate", "ingress/plan", "internal/rollout/outcome",
+	"cluster", "scheduler", "orchestrator", "internal/simulate", "ingress/plan", "internal/rollout/outcome",
 	"internal/rollout/readiness",
 }
 
@@ -78,13 +78,13 @@ var pureImports = []string{
 // importers lists, for each foreign package that must stay behind one of ours, who may import it.
 var importers = map[string][]string{
 	"github.com/docker/docker/client": {
-		"internal/engine", "cmd/miniswarm", "internal/client", "manager/engineapi", "lab", "ui",
+		"internal/engine", "cmd/miniswarm", "internal/client", "manager/engineapi", "internal/lab", "internal/ui",
 		"internal/image/imagepush", "internal/api/tasklist",
 	},
-	"github.com/vishvananda/netlink":        {"ingress", "lab"},
+	"github.com/vishvananda/netlink":        {"ingress", "internal/lab"},
 	"golang.zx2c4.com/wireguard/device":     {"ingress"},
 	"github.com/google/nftables":            {"ingress"},
-	"github.com/miekg/dns":                  {"ingress", "lab", "internal/https/acmedns", "internal/testkit"},
+	"github.com/miekg/dns":                  {"ingress", "internal/lab", "internal/https/acmedns", "internal/testkit"},
 	"github.com/libdns/cloudflare":          {"internal/https/acmedns"},
 	"go.etcd.io/raft/v3":                    {"raftstore"},
 	"go.etcd.io/etcd/server/v3/storage/wal": {"raftstore"},
@@ -225,7 +225,7 @@ func TestClientsHaveNoDaemon(t *testing.T) {
 	}
 	linux := list("linux")
 	for _, p := range linux {
-		if inAny(p, []string{"node", "agent", "lab", "manager/engineapi", "internal/volume/treecopy"}) {
+		if inAny(p, []string{"node", "agent", "internal/lab", "manager/engineapi", "internal/volume/treecopy"}) {
 			t.Errorf("the client imports %s, which needs Linux", p)
 		}
 	}

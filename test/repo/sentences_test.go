@@ -25,7 +25,7 @@ var sentenceReaders = map[string]string{
 		"Started UpdateWaits",
 	"scheduler": "Constraints HostPort MaxReplicas NoDataPlane NoDevices NoGPUs NoMemory NoPlugin NoPrivileged " +
 		"NoResources NoSuitableNode NotReady Platform TooOld",
-	"ui": "WaitsForVolume",
+	"internal/ui": "WaitsForVolume",
 }
 
 func TestNoNewCodeReadsSentences(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/examples/prime/load/loadgen"
-	"github.com/miniswarm/miniswarm/lab/claim"
+	"github.com/miniswarm/miniswarm/internal/lab/claim"
 )
 
 // Without a terminal, progress says each thing once.

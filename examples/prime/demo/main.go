@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // downTimeout limits the removal of the lab at the end.

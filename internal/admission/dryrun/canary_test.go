@@ -16,8 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // canaryWorld has four nodes, and the service api with four replicas of api:1.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/simulate"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 )
 
 // Each step is made in the world that the steps before have left.

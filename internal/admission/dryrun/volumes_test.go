@@ -13,8 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // dataWorld has three nodes. The service db runs on node2, which has the label disk=ssd and the volume data.

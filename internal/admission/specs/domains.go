@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/job/jobs"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/simulate"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 )
 
 // This file validates a service's domains, and writes the warnings and dry-run notes about them. The reverse proxy

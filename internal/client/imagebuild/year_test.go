@@ -24,9 +24,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/image/imageclean"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // openPreviews is how many preview stacks exist at most.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // List returns the findings that say that something is wrong now: all failures, and the warnings and notes that have a

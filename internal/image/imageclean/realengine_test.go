@@ -18,8 +18,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	"github.com/miniswarm/miniswarm/internal/image/imageproxy"
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/testkit/fakemanagers"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // socketVariable is set when the test runs inside a lab's host, whose loopback the engine shares.

@@ -10,9 +10,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // In every simulated state, the wanted tasks of a group are on one node, apart from those that are leaving a node that

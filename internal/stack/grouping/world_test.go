@@ -17,8 +17,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // world is a simulated cluster of node1 and node2 with 4 GiB, and node3 with 8 GiB.

@@ -14,8 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/stack/domaincheck"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 const shopURL = "https://shop.test"

@@ -15,8 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/stack/domaincheck"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // shop is a simulated cluster with the stack "shop". The image "bad" crashes, and "once:..." does its work and ends.

@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/load/queueing"
 	"github.com/miniswarm/miniswarm/internal/load/simload"
-	"github.com/miniswarm/miniswarm/simulate"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 )
 
 // This file generates the workloads of the challenges: exercises in which a student's placement strategy must minimize

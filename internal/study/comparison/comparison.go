@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // Outcome is how one strategy has fared with one workload.

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 	"github.com/miniswarm/miniswarm/internal/study/strategy"
 	"github.com/miniswarm/miniswarm/scheduler"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 func TestRun(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/job/jobstarter"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumetransfer"
 	"github.com/miniswarm/miniswarm/orchestrator"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // Add gives the leaders of a world their work, and returns the world.

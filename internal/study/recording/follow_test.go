@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/miniswarm/miniswarm/simulate"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 )
 
 func TestFollowMarksSilenceAndKeepsTheConnection(t *testing.T) {

@@ -20,8 +20,8 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/orchestrator"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/orchestrator"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // This file checks that a recording of a leader is reproducible. A recording is a series of frames, each with the state

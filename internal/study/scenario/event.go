@@ -15,10 +15,10 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // Event is an entry of a scenario file's events: actions that are applied to the simulated cluster (the world) at one

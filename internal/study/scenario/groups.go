@@ -9,9 +9,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/stack/grouping"
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // formGroups returns the labels of the placement groups (services that must share a node) that a real deployment would

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/load/queueing"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // This file handles the key "load" of a scenario file: the simulated traffic of services. A load's level is a number of

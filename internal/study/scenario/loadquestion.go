@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/simload"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/simulate"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 )
 
 // This file answers a scenario's questions about simulated traffic, such as a service's response time or bottleneck. A

@@ -8,11 +8,11 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 	"github.com/miniswarm/miniswarm/internal/study/leaderwork"
 	"github.com/miniswarm/miniswarm/internal/study/strategy"
 	"github.com/miniswarm/miniswarm/scheduler"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // Scenario is the content of a scenario file.

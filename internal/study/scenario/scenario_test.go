@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/scheduler"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 func run(t testing.TB, text string, opts RunOptions) (*Result, error) {

@@ -17,10 +17,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	_ "github.com/miniswarm/miniswarm/internal/base/protoconflict" // compose and engineapi each link a raft
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 	"github.com/miniswarm/miniswarm/internal/stack/grouping"
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // unnamedStack begins the names of the networks and volumes of a stack without a name.

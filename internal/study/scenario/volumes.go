@@ -10,8 +10,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/study/leaderwork"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // This file has the events and questions of a scenario file that concern volumes in the simulated cluster (the world).

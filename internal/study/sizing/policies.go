@@ -16,8 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/queueing"
 	"github.com/miniswarm/miniswarm/internal/load/simload"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // Outcome is what a load has led to with one policy.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // Network is the network of one lab. Its methods end the test if they fail.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 func TestALinkDelaysQueuesAndLoses(t *testing.T) {

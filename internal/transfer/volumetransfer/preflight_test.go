@@ -11,9 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/job/oneoff"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/testkit/need"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 func (w *world) expectRefusal(text string) func(api.TransferPlans, error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/simulate"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 )
 
 func TestSpareCapacity(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
-	"github.com/miniswarm/miniswarm/lab"
 	"github.com/miniswarm/miniswarm/test/oracle/compose/report"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // FollowCluster yields a frame, a snapshot of the state, as the cluster at --host changes. follow is [recording.Follow]

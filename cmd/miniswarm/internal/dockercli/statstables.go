@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/load/bottleneck"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
-	"github.com/miniswarm/miniswarm/simulate"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 )
 
 // unknownMetric stands for a value that was not measured.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // This file has the lab's commands for failure injection, such as packet loss and clock skew.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/internal/base/shellword"
-	"github.com/miniswarm/miniswarm/lab"
+	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
 // HostOf returns the name of the lab's host that a daemon's address belongs to. It returns "" for other addresses,

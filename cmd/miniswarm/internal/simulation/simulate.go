@@ -17,9 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/stack"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // This file turns the flags of "miniswarm simulate" into a scenario, and runs it or replays a recording. A frame is the

@@ -12,8 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // redrawInterval is the shortest pause between two redraws of the screen.

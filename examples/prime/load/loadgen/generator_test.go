@@ -20,9 +20,9 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/miniswarm/miniswarm/internal/lab/claim"
 	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
-	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

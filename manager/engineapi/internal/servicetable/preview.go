@@ -5,8 +5,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // Preview returns the rows after a dry run that began with the cluster actual. It first adds to the world what a real

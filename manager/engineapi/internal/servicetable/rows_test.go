@@ -15,8 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
-	"github.com/miniswarm/miniswarm/simulate"
 )
 
 type edit = func(*swarm.ServiceSpec)
