@@ -25,9 +25,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress/nft"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
@@ -193,7 +192,7 @@ type Agent struct {
 	dataPlane   *dataplane.Syncer
 	cleaner     *cleaner
 	logRetainer *logRetainer
-	noSession   logthrottle.Failure
+	noSession   pacing.Failure
 	streams     resumableStreams
 	// lastingStreams outlast any interruption.
 	lastingStreams *leaderStreams
@@ -242,7 +241,7 @@ func New(cfg Config) (*Agent, error) {
 	a := &Agent{cfg: cfg, log: cfg.Logger, networks: cfg.Networks, managers: cfg.Managers, epoch: cfg.Epoch}
 
 	// Each component is created after its dependencies, which notify it through signals.
-	triggers, cleanup := dataplane.NewTriggers(), wakeup.New()
+	triggers, cleanup := dataplane.NewTriggers(), pacing.NewSignal()
 	a.recorder = taskdb.NewRecorder(a.log)
 	a.reporter = newStatusReporter()
 	a.streams.leaderStreams = newLeaderStreams()

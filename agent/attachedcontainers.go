@@ -13,8 +13,8 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
@@ -37,14 +37,14 @@ type attachedContainers struct {
 	engine   engineclient.Engine
 	networks *docker.Networks
 	node     *nodeState
-	clients  wakeup.Signal // sent when the container of an attachment becomes known
+	clients  pacing.Signal // sent when the container of an attachment becomes known
 	log      *slog.Logger
 	started  time.Time
-	wake     wakeup.Signal // an attachment waits for the removal of its container
+	wake     pacing.Signal // an attachment waits for the removal of its container
 
 	mu       sync.Mutex                        // guards all fields below
 	creating map[string]int                    // containers that are being created, by task id
-	waiting  map[*attachmentTask]wakeup.Signal // attachments that wait for the removal of their containers
+	waiting  map[*attachmentTask]pacing.Signal // attachments that wait for the removal of their containers
 	changes  int                               // events after which the engine may have other containers
 
 	asking   chan struct{} // capacity 1; full while the engine is asked, so that one response serves all who wait
@@ -59,7 +59,7 @@ type endpoints struct {
 	names   map[string][]string // the engine's names of a network, by the cluster's network id
 }
 
-func newAttachedContainers(e engineclient.Engine, networks *docker.Networks, node *nodeState, clients wakeup.Signal,
+func newAttachedContainers(e engineclient.Engine, networks *docker.Networks, node *nodeState, clients pacing.Signal,
 	log *slog.Logger,
 ) *attachedContainers {
 	return &attachedContainers{
@@ -69,9 +69,9 @@ func newAttachedContainers(e engineclient.Engine, networks *docker.Networks, nod
 		clients:  clients,
 		log:      log,
 		started:  time.Now(),
-		wake:     wakeup.New(),
+		wake:     pacing.NewSignal(),
 		creating: map[string]int{},
-		waiting:  map[*attachmentTask]wakeup.Signal{},
+		waiting:  map[*attachmentTask]pacing.Signal{},
 		asking:   make(chan struct{}, 1),
 	}
 }
@@ -161,8 +161,8 @@ func (c *attachedContainers) invalidate() {
 }
 
 // subscribe returns a signal that is sent when a task must check its container. Call cancel at the end.
-func (c *attachedContainers) subscribe(t *attachmentTask) (wake wakeup.Signal, cancel func()) {
-	wake = wakeup.New()
+func (c *attachedContainers) subscribe(t *attachmentTask) (wake pacing.Signal, cancel func()) {
+	wake = pacing.NewSignal()
 	c.mu.Lock()
 	c.waiting[t] = wake
 	c.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 )
 
@@ -34,7 +34,7 @@ func (w *sourceWatcher) watch(list *[]string, paths []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	*list = paths
-	wakeup.Send(w.due)
+	pacing.Send(w.due)
 }
 
 func (w *sourceWatcher) state() (paths []string, report string) {

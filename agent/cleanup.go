@@ -12,8 +12,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
 	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
@@ -44,7 +44,7 @@ type cleaner struct {
 	// known returns the ids of the node's tasks and networks. ok is false until they are completely known.
 	known func() (tasks, networks map[string]bool, ok bool)
 	log   *slog.Logger
-	wake  wakeup.Signal
+	wake  pacing.Signal
 }
 
 // run cleans up after every signal, and retries after failures, until ctx ends.

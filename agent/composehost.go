@@ -8,7 +8,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stack/composehost"
 )
@@ -29,7 +28,7 @@ func (a *Agent) newComposeHost() *composehost.Host {
 
 // tellComposeHost adds [composehost.Host.BeforeTask] to the start of a stack's task.
 func (w *worker) tellComposeHost(ctl *docker.Controller, t *cluster.Task) {
-	stack, next := t.ServiceAnnotations.Labels[stacklabel.Key], ctl.BeforeStart
+	stack, next := t.ServiceAnnotations.Labels[cluster.LabelStack], ctl.BeforeStart
 	if w.compose == nil || stack == "" {
 		return
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress/names"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
 )
 
@@ -90,7 +89,7 @@ func mergeAttachments(tasks []*cluster.Task) *cluster.Task {
 
 // addClient adds the container of a task under each of its addresses.
 func addClient(all map[netip.Addr]names.Client, t *cluster.Task) {
-	c := names.Client{Stack: t.ServiceAnnotations.Labels[stacklabel.Key]}
+	c := names.Client{Stack: t.ServiceAnnotations.Labels[cluster.LabelStack]}
 	c.Confined = !cluster.HasNodeNetworks(t.Spec.ContainerSpec)
 	var addrs []netip.Addr
 	for _, a := range t.NetworksAttachments {

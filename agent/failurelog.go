@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // failureMemory is how long a service must not fail before its next failure counts as new.
@@ -20,7 +20,7 @@ type failureLog struct {
 }
 
 type serviceFailures struct {
-	logthrottle.Failure
+	pacing.Failure
 	count int
 	last  time.Time
 }

@@ -20,7 +20,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/service/logretention"
 )
@@ -44,7 +44,7 @@ type logRetainer struct {
 	log     *slog.Logger
 	turns   chan struct{}
 	saved   sync.Map // ids of the containers whose log was saved, until they are gone
-	failure logthrottle.Failure
+	failure pacing.Failure
 }
 
 // Remove implements engineclient.Engine. It removes the container even if the log cannot be saved, unless ctx has

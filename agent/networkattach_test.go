@@ -23,7 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
@@ -353,7 +353,7 @@ func TestAttachmentEndsAfterItsContainerIsDisconnected(t *testing.T) {
 	task.NetworksAttachments = []swarm.NetworkAttachment{{Network: front.Network, Addresses: []string{"10.0.1.9/24"}}}
 	task.Status.State, task.DesiredState = swarm.TaskStateRunning, swarm.TaskStateRunning
 	a := &attachmentTask{
-		all:  newAttachedContainers(engine, nil, nil, wakeup.New(), slog.New(slog.DiscardHandler)),
+		all:  newAttachedContainers(engine, nil, nil, pacing.NewSignal(), slog.New(slog.DiscardHandler)),
 		task: task,
 	}
 	create("mine")
@@ -429,7 +429,7 @@ func TestAttachmentsShareOneResponseOfTheEngine(t *testing.T) {
 		}
 		front := &cluster.Network{}
 		front.ID = "n1"
-		all := newAttachedContainers(engine, nil, nil, wakeup.New(), slog.New(slog.DiscardHandler))
+		all := newAttachedContainers(engine, nil, nil, pacing.NewSignal(), slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		var g errgroup.Group
 		g.Go(func() error { return all.run(ctx) })

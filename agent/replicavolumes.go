@@ -10,7 +10,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
@@ -77,7 +76,7 @@ func (e releasingEngine) Remove(ctx context.Context, id string) error {
 
 func isStackReplica(t *cluster.Task) bool {
 	isReplica := t.OneOff == nil && t.JobIteration == nil && t.Spec.ContainerSpec != nil
-	return isReplica && t.ServiceAnnotations.Labels[stacklabel.Key] != ""
+	return isReplica && t.ServiceAnnotations.Labels[cluster.LabelStack] != ""
 }
 
 func (w *worker) stackReplicas() (tasks []replicastore.Task) {

@@ -15,10 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	"github.com/miniswarm/miniswarm/internal/service/taskstep"
@@ -66,10 +65,10 @@ type runner struct {
 	// wasAlone is set once the task has been its service's only replica.
 	wasAlone atomic.Bool
 	// cannotStop limits the log lines about a container that does not stop.
-	cannotStop logthrottle.Failure
+	cannotStop pacing.Failure
 
-	changed wakeup.Signal // the desired state has changed, or the task was removed
-	drained wakeup.Signal // no node opens connections to the unhealthy task any more
+	changed pacing.Signal // the desired state has changed, or the task was removed
+	drained pacing.Signal // no node opens connections to the unhealthy task any more
 	done    chan struct{} // closed when run has returned
 
 	mu        sync.Mutex              // guards all fields below
@@ -89,8 +88,8 @@ func newRunner(t *cluster.Task, status swarm.TaskStatus, ctl controller, log *sl
 		ctl:     ctl,
 		log:     log,
 		report:  report,
-		changed: wakeup.New(),
-		drained: wakeup.New(),
+		changed: pacing.NewSignal(),
+		drained: pacing.NewSignal(),
 		done:    make(chan struct{}),
 		task:    t,
 		status:  status,
@@ -486,7 +485,7 @@ func (r *runner) removeContainer(ctx context.Context) bool {
 
 // retry repeats op until it succeeds, and returns true. It returns false if ctx ended first.
 func (r *runner) retry(ctx context.Context, operation string, op func(context.Context) error) bool {
-	var refused logthrottle.Failure
+	var refused pacing.Failure
 	for {
 		err := op(ctx)
 		if err == nil {

@@ -18,8 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
 	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
@@ -72,9 +71,9 @@ type session struct {
 	periods chan time.Duration // capacity 1; a new heartbeat period
 
 	leaderUnresponsive atomic.Bool   // the leader has timed out, and has sent nothing since
-	searchDue          wakeup.Signal // leaderUnresponsive was set
+	searchDue          pacing.Signal // leaderUnresponsive was set
 	// heartbeatDue is signaled when the leader asks for an extra heartbeat.
-	heartbeatDue wakeup.Signal
+	heartbeatDue pacing.Signal
 
 	describing sync.Mutex // held while a hello is made and sent, so that an older one cannot overtake it
 	sending    sync.Mutex // held while a message is written
@@ -96,8 +95,8 @@ func newSession(a *Agent, conn net.Conn, leader string, seeks uint64) *session {
 		seeks:   seeks,
 		periods: make(chan time.Duration, 1),
 
-		searchDue:    wakeup.New(),
-		heartbeatDue: wakeup.New(),
+		searchDue:    pacing.NewSignal(),
+		heartbeatDue: pacing.NewSignal(),
 	}
 	s.dec = json.NewDecoder(reader{s})
 	return s
@@ -334,7 +333,7 @@ func (s *session) sendHeartbeats(ctx context.Context, period time.Duration) erro
 			continue
 		case <-s.heartbeatDue:
 		case <-t.C:
-			t.Reset(beat.Until(period))
+			t.Reset(pacing.UntilBeat(period))
 		}
 		if silence, limit := s.silence(), leaderTimeout(period); silence > giveUpFactor*limit {
 			return errLeaderTimeout

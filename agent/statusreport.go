@@ -11,8 +11,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
 const (
@@ -25,7 +25,7 @@ const (
 // statusReporter keeps the latest status of every task. It sends all of them at the beginning of a session, and then
 // the changes. So a status that was sent but not acknowledged when a session ended is sent again in the next session.
 type statusReporter struct {
-	wake           wakeup.Signal // a status has changed or was acknowledged
+	wake           pacing.Signal // a status has changed or was acknowledged
 	preparingDelay atomic.Int64  // see protocol.Welcome
 	// paths returns those of a task's replica volumes. It may be nil, and is set before the reporter is used.
 	paths func(taskID string) (all, written []string)
@@ -37,7 +37,7 @@ type statusReporter struct {
 }
 
 func newStatusReporter() *statusReporter {
-	return &statusReporter{wake: wakeup.New(), latest: map[string]protocol.TaskStatus{}, unsent: map[string]bool{}}
+	return &statusReporter{wake: pacing.NewSignal(), latest: map[string]protocol.TaskStatus{}, unsent: map[string]bool{}}
 }
 
 // put records a new status of a task.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/metrics/meter"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
@@ -41,7 +41,7 @@ func (a *Agent) reportUsage(ctx context.Context) error {
 		}
 		// After a delay the next sample does not catch up: over a short time, rates mean little.
 		period = max(period, time.Second)
-		if !retry.Sleep(ctx, max(beat.Until(period), period/2)) {
+		if !retry.Sleep(ctx, max(pacing.UntilBeat(period), period/2)) {
 			return context.Cause(ctx)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/taskdb"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/stack/composehost"
 	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumehost"
@@ -37,7 +37,7 @@ type workerParts struct {
 	recorder *taskdb.Recorder
 	copies   *volumehost.Host // may be nil
 	triggers dataplane.Triggers
-	cleanup  wakeup.Signal // sent when the engine may have objects that are no longer needed
+	cleanup  pacing.Signal // sent when the engine may have objects that are no longer needed
 }
 
 // worker keeps one runner for every task of this node.

@@ -23,6 +23,9 @@ const (
 // proxies and monitors look for.
 const LabelSocket = "miniswarm.socket"
 
+// LabelStack is the label by which Docker's tools group objects into a stack. It has the stack's name.
+const LabelStack = "com.docker.stack.namespace"
+
 // Labels of the cluster.
 const (
 	// LabelRebalance is "auto" if the leader rebalances the cluster by itself, otherwise "off" or missing.

@@ -8,7 +8,7 @@ import (
 	"maps"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // This file removes the engine's networks that the node no longer uses. A busy engine needs a second or more for each,
@@ -19,7 +19,7 @@ var errRemoving error = &HasContainersError{errors.New("the engine has yet to re
 
 // bridgeRemoval is the state of the removal in the background. The mesh's mu guards it.
 type bridgeRemoval struct {
-	due     wakeup.Signal
+	due     pacing.Signal
 	running bool
 	unused  map[string]BridgeNetwork // by id, as of the last rules that the kernel has; replaced, never modified
 	busy    bool                     // a round is in progress

@@ -11,7 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/ping"
 	"github.com/miniswarm/miniswarm/ingress/plan"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
@@ -82,7 +82,7 @@ func (s *deadPeers) check(ctx context.Context, now time.Time) (time.Duration, er
 	}
 	if len(addrs) == 0 {
 		s.unanswered = nil
-		return beat.Until(beat.Base), s.apply(ctx, silent, dead)
+		return pacing.UntilBeat(pacing.BaseBeat), s.apply(ctx, silent, dead)
 	}
 	_ = s.redirect(ctx) // the routes may have followed the last check; apply tries again and reports the error
 	alive, err := ping.Answering(ctx, addrs)

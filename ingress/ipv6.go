@@ -18,7 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/ingress/overlay"
 	"github.com/miniswarm/miniswarm/ingress/plan"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
@@ -52,7 +52,7 @@ type IPv6 struct {
 	unusable  error // why the kernel cannot forward, since the last Verify
 	firewalld bool  // see firewalldChecksSources
 	repairs   repairs
-	failure   logthrottle.Failure
+	failure   pacing.Failure
 }
 
 // ingress6 has what replicas need for their addresses.

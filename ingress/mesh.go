@@ -22,9 +22,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/overlay"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/ingress/ports"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 )
 
@@ -93,7 +92,7 @@ type Mesh struct {
 	retryUDP    bool // dropping old UDP flows has failed and must be repeated
 
 	bridgeModule  bridgeModule
-	filterFailure logthrottle.Failure
+	filterFailure pacing.Failure
 
 	repairs      repairs
 	disturbances uint64 // the table's Disturbances at the last verifyRules
@@ -116,11 +115,6 @@ type dataPlane interface {
 	Remove(ctx context.Context) error
 	Close() error
 }
-
-var (
-	_ dataPlane = (*nft.Table)(nil)
-	_ dataPlane = (*nft.Fake)(nil)
-)
 
 // New reserves the data plane of the calling thread's network namespace. It changes nothing else. It returns
 // ErrTaken if another process has it.
@@ -145,7 +139,7 @@ func New(c Config) (*Mesh, error) {
 		bridgeModule:   bridgeModule{Dir: bridgeSysctls, Modprobe: "modprobe"},
 		verifyInterval: defaultVerifyInterval,
 		repairs:        repairs{family: "ip"},
-		removal:        bridgeRemoval{due: wakeup.New()},
+		removal:        bridgeRemoval{due: pacing.NewSignal()},
 		reserved:       map[plan.PortKey]*ports.Reservation{},
 		inUse:          map[plan.PortKey]*ports.InUseError{},
 	}

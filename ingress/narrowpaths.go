@@ -11,7 +11,6 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/miniswarm/miniswarm/ingress/internal/pathmtu"
-	"github.com/miniswarm/miniswarm/ingress/internal/vxlan"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
@@ -88,7 +87,7 @@ func pathProbes(peer plan.Node, overlays []plan.Overlay) (probes []pathProbe) {
 	}
 	to := NarrowPath{NodeID: peer.ID, Addr: peer.Underlay, Device: link.Attrs().Name}
 	mtu := min(cmp.Or(routeMTU, link.Attrs().MTU), math.MaxUint16)
-	overhead := vxlan.Overhead(peer.Underlay)
+	overhead := plan.VXLANOverhead(peer.Underlay)
 	if peer.Underlay.Is4() {
 		probes = append(probes, pathProbe{to: to, path: pathmtu.Path{To: peer.Underlay, Least: leastPlainPing, Most: mtu}})
 	}

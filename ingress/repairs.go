@@ -7,7 +7,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/ingress/overlay"
 	"github.com/miniswarm/miniswarm/ingress/plan"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 )
 
 // repairs records drift for the log and the statistics: the differences between the kernel and the plan (the desired
@@ -63,7 +63,7 @@ func (m *Mesh) reportRepairs(more ...string) {
 		return
 	}
 	const named = 4
-	what := plural.FirstFew(lost, named)
+	what := humanize.FirstFew(lost, named)
 	m.stats.repaired(what)
 	m.log.Warn("undid another program's network changes", "changed", what,
 		"todo", "run 'miniswarm doctor', which shows whether Docker's own rules are gone too; "+

@@ -14,8 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/ingress/overlay"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 const (
@@ -59,7 +58,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 	var settleRoutes <-chan time.Time
 	var overlaps []OverlapError
 	wait := quietDelay
-	var rulesFailure, legacyFailure, routesFailure, verifyFailure, pingFailure logthrottle.Failure
+	var rulesFailure, legacyFailure, routesFailure, verifyFailure, pingFailure pacing.Failure
 	var listing chan listed // nil unless the engine is being asked
 	defer func() {
 		if listing != nil {
@@ -67,7 +66,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 		}
 	}()
 	var tunnelTick <-chan time.Time
-	var tunnelFailure logthrottle.Failure
+	var tunnelFailure pacing.Failure
 	for {
 		if tunnelTick == nil {
 			tunnelTick = m.nextTunnelTick()
@@ -125,7 +124,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 
 // logFailure logs a failure of a repeated operation now and then, and its end.
 func (m *Mesh) logFailure(
-	ctx context.Context, f *logthrottle.Failure, level slog.Level, operation string, err error,
+	ctx context.Context, f *pacing.Failure, level slog.Level, operation string, err error,
 ) {
 	switch {
 	case ctx.Err() != nil:
@@ -249,7 +248,7 @@ func watchRules() (changes <-chan struct{}, stop func(), err error) {
 			if err != nil && !errors.Is(err, unix.ENOBUFS) { // ENOBUFS: there were too many changes
 				return
 			}
-			wakeup.Send(signal)
+			pacing.Send(signal)
 		}
 	}()
 	return signal, func() { conn.Close(); <-done }, nil

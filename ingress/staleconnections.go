@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/miniswarm/miniswarm/ingress/conntrack"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // staleConnections drops the tracked connections of one address family whose backends were removed. The kernel lists
@@ -40,7 +40,7 @@ func (c *staleConnections) keep(backends []netip.Addr) { c.backends.Store(&backe
 // Call it after the kernel has the new rules.
 func (c *staleConnections) update(ctx context.Context, removed bool) error {
 	if removed {
-		wakeup.Send(c.due)
+		pacing.Send(c.due)
 	}
 	if c.succeeded.Load() && (c.running.Load() || len(c.due) == 0) {
 		return nil

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
@@ -50,7 +50,7 @@ func (a *autoscaler) run(ctx context.Context, readUsage func(func(*usage.History
 	defer a.decisions.Store(nil)
 	var scaler autoscale.Scaler
 	// This node samples its usage on the same tick. A decision on that tick would race with the sample.
-	for beat.Wait(ctx, autoscale.Interval) && retry.Sleep(ctx, beat.Base) {
+	for pacing.WaitForBeat(ctx, autoscale.Interval) && retry.Sleep(ctx, pacing.BaseBeat) {
 		snap, now := a.store.Snapshot(), time.Now()
 		if len(scaler.Services(snap)) == 0 {
 			a.decisions.Store(nil)

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
@@ -70,7 +70,7 @@ func (m *Manager) Run(ctx context.Context) error {
 // runTerm runs the leader's loops until ctx ends, and restarts them whenever one of them fails.
 func (m *Manager) runTerm(ctx context.Context, l raftstore.Leadership) {
 	former := dispatcher.Former{NodeID: l.FormerNodeID, Heard: l.FormerHeard}
-	var failure logthrottle.Failure
+	var failure pacing.Failure
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := m.lead(ctx, former)

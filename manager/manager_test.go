@@ -22,6 +22,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
+	"github.com/miniswarm/miniswarm/raftstore/transporttest"
 )
 
 // solo is a cluster with one manager on loopback, with a real store and real TLS.
@@ -58,7 +59,7 @@ func newSolo(t *testing.T) *solo {
 		ClusterID: soloCluster,
 		Addr:      s.addr,
 		Bootstrap: true,
-		Transport: raftstore.Alone(),
+		Transport: transporttest.Alone(),
 		Key:       make([]byte, raftstore.KeySize),
 		Logger:    logger,
 		Tick:      10 * time.Millisecond,

@@ -20,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
+	"github.com/miniswarm/miniswarm/raftstore/transporttest"
 )
 
 // attach sends an attachment request of a node, and returns the status and body of the response.
@@ -124,7 +125,7 @@ func TestAttachIsRepeatable(t *testing.T) {
 		ClusterID: soloCluster,
 		Addr:      "127.0.0.1:1", // not used by this transport
 		Bootstrap: true,
-		Transport: raftstore.Alone(),
+		Transport: transporttest.Alone(),
 		Key:       make([]byte, raftstore.KeySize),
 		Tick:      10 * time.Millisecond,
 	})

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -55,7 +55,7 @@ type orchestratorLoop struct {
 	began         func()
 	ended         func(changes int)
 	observer      func([]cluster.Event) // may be nil
-	commitFailure logthrottle.Failure
+	commitFailure pacing.Failure
 	batch         int // how many changes are committed at once, unless that is too large for the store
 }
 

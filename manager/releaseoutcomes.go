@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/stack/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
@@ -33,7 +33,7 @@ func (m *Manager) runReleaseOutcomes(ctx context.Context, dial nodecall.Dial) er
 			})
 		}
 	}
-	for beat.Wait(ctx, time.Second) {
+	for pacing.WaitForBeat(ctx, time.Second) {
 		confirmed := m.Confirmed()
 		snap, now := m.cfg.Store.Snapshot(), m.cfg.Now()
 		for svc := range snap.Services() {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
@@ -35,7 +35,7 @@ type roleManager struct {
 	store   Store
 	logger  *slog.Logger
 	now     func() time.Time
-	failure logthrottle.Failure
+	failure pacing.Failure
 }
 
 // roleStep is the next step for one node. Either remove or patch is set.

@@ -6,8 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
@@ -15,7 +14,7 @@ import (
 const (
 	// rotationPoll is how often the leader checks whether a rotation of the root CA is complete. Without a rotation, a
 	// check is two comparisons.
-	rotationPoll = beat.Base
+	rotationPoll = pacing.BaseBeat
 	// rotationReminder is how often nodes without a certificate of the new root are told to request one.
 	rotationReminder = 10 * time.Second
 	// rotationWarning is how long a rotation may take before the log names the missing nodes.
@@ -36,8 +35,8 @@ type rotation struct {
 // rotation of the last one.
 func (m *Manager) watchRotation(ctx context.Context, d *dispatcher.Dispatcher) error {
 	var r rotation
-	var failure logthrottle.Failure
-	for beat.Wait(ctx, rotationPoll) {
+	var failure pacing.Failure
+	for pacing.WaitForBeat(ctx, rotationPoll) {
 		if err := m.checkRotation(ctx, d, &r); err == nil {
 			failure.Recovered(time.Now())
 		} else if log, lasting := failure.Failed(time.Now(), ""); log && ctx.Err() == nil {

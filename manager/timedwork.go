@@ -9,8 +9,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
-	"github.com/miniswarm/miniswarm/internal/job/jobstarter"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
+	"github.com/miniswarm/miniswarm/internal/job/jobs"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -21,10 +21,10 @@ import (
 func (m *Manager) runTimedWork(ctx context.Context) error {
 	const todo = "the leader tries again if it is still due; if this repeats, run 'miniswarm doctor'"
 	worthWarning := func(err error) bool { return ctx.Err() == nil && !cluster.Retryable(err) }
-	var jobs jobstarter.Starter
+	var jobs jobs.Starter
 	var rebalancer orchestrator.AutoRebalancer
 	var versions contentversions.Sweeper
-	for beat.Wait(ctx, time.Second) {
+	for pacing.WaitForBeat(ctx, time.Second) {
 		if m.nodeChanged.Swap(false) { // the node may have been drained and activated again since the last tick
 			rebalancer = orchestrator.AutoRebalancer{}
 		}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/node/internal/hostaddr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
@@ -35,7 +35,7 @@ func (n *Node) watchAddress(ctx context.Context) {
 	addrs := hostaddr.NewCache()
 	defer addrs.Close()
 	missing := 0
-	for beat.Wait(ctx, addressInterval) {
+	for pacing.WaitForBeat(ctx, addressInterval) {
 		moved, needed := n.addressLost(addrs.All)
 		if missing++; !moved {
 			missing = 0

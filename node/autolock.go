@@ -11,7 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
@@ -120,7 +120,7 @@ func (lm *localManager) followUnlockKey(ctx context.Context) error {
 	defer func() { watch.Close() }()
 	retry := time.NewTimer(0)
 	defer retry.Stop()
-	var failing logthrottle.Failure
+	var failing pacing.Failure
 	for {
 		changed := false
 		select {

@@ -20,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 	"github.com/miniswarm/miniswarm/raftstore"
+	"github.com/miniswarm/miniswarm/raftstore/transporttest"
 )
 
 var (
@@ -226,7 +227,7 @@ func rekeyLog(t *testing.T, n *Node, keys *datakeys.Store, nodeID string) {
 		Dir:       filepath.Join(n.cfg.StateDir, statedir.RaftDir),
 		NodeID:    nodeID,
 		Addr:      "192.0.2.1:2377",
-		Transport: raftstore.Alone(),
+		Transport: transporttest.Alone(),
 		Key:       key,
 		OlderKeys: older,
 	})

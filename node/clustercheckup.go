@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/release"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
@@ -68,7 +67,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) problems.Cluster {
 			defer mu.Unlock()
 			unnamed = append(unnamed, found...)
 			if timedOut {
-				slowVolumes = append(slowVolumes, nodename.Of(n))
+				slowVolumes = append(slowVolumes, n.Name())
 			}
 			return nil
 		})

@@ -16,8 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
+	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
-	"github.com/miniswarm/miniswarm/node/internal/enginefit"
 )
 
 // This file checks whether the machine suits a cluster: its routes, firewall and Docker Engine. init and join refuse
@@ -73,13 +73,13 @@ func (n *Node) explainListen(ctx context.Context, addr string, err error) error 
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout/4) // init must still learn the cause
 	defer cancel()
 	info, _ := Machine(n.cfg).Engine(ctx) // an engine that does not respond is not blamed
-	return cmp.Or(enginefit.PortError(info, n.cfg.Engine, addr), err)
+	return cmp.Or(doctor.SwarmPortError(info, n.cfg.Engine, addr), err)
 }
 
 // checkEngineFit reports an engine that init and join accept, although not everything works with it.
 func (n *Node) checkEngineFit(ctx context.Context) []problems.Finding {
 	info, _ := Machine(n.cfg).Engine(ctx) // an engine that does not respond may start later
-	return enginefit.Findings(info, n.cfg.Engine)
+	return doctor.EngineFindings(info, n.cfg.Engine)
 }
 
 const checkFirewall = "firewall"
@@ -91,7 +91,7 @@ func (n *Node) checkNewNode(ctx context.Context) []problems.Finding {
 		return []problems.Finding{}
 	}
 	engine := timedcheck.Start(ctx, timedcheck.ResponseLimit,
-		timedcheck.Check{Name: enginefit.Check, Run: n.checkEngineFit},
+		timedcheck.Check{Name: doctor.EngineCheck, Run: n.checkEngineFit},
 		timedcheck.Check{Name: checkLeftovers, Run: m.checkLeftovers})
 	found := []problems.Finding{}
 	if m.mesh != nil {

@@ -18,8 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/health/notify"
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
 	"github.com/miniswarm/miniswarm/internal/stream/handshakequeue"
@@ -204,7 +203,7 @@ func (lm *localManager) serve(ctx context.Context, l net.Listener) error {
 // harmless.
 func (lm *localManager) announceAddress(ctx context.Context) {
 	m := lm.membership
-	var failing logthrottle.Failure
+	var failing pacing.Failure
 	for {
 		if former, ok := lm.addrInGroup(); ok && former != m.state.AdvertiseAddr {
 			_, err := m.node.joinRaft(ctx, m.allManagerAddrs, m.joinRequest(false))
@@ -223,7 +222,7 @@ func (lm *localManager) announceAddress(ctx context.Context) {
 				m.logger.Info("announced new manager address", "addr", m.state.AdvertiseAddr, "former", former)
 			}
 		}
-		if !beat.Wait(ctx, announceInterval) {
+		if !pacing.WaitForBeat(ctx, announceInterval) {
 			return
 		}
 	}
@@ -253,7 +252,7 @@ func (lm *localManager) findConfiguredManagers(ctx context.Context) {
 			lm.transport.Meet(protocol.Member{NodeID: id, Addr: a.Addr})
 			return true
 		})
-		if !beat.Wait(ctx, announceInterval) {
+		if !pacing.WaitForBeat(ctx, announceInterval) {
 			return
 		}
 	}

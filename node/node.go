@@ -20,7 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/manager/engineapi"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -86,9 +86,9 @@ type Node struct {
 	// dialSurvivor connects to the former managers during a recovery, to find those that still run.
 	dialSurvivor func(ctx context.Context, network, addr string) (net.Conn, error)
 
-	changing sync.Mutex          // held while init, join, leave, unlock or recover change the membership
-	failing  logthrottle.Failure // of the membership
-	retry    chan struct{}       // of capacity 1; filled when the membership has failed and a restart may help
+	changing sync.Mutex     // held while init, join, leave, unlock or recover change the membership
+	failing  pacing.Failure // of the membership
+	retry    chan struct{}  // of capacity 1; filled when the membership has failed and a restart may help
 	// readingBackup is held while a recovery stages the images of a backup, and taken before changing.
 	readingBackup sync.Mutex
 

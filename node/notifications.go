@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/health/notify"
 )
 
@@ -31,7 +30,7 @@ func leaderless(lm *localManager) []notify.Problem {
 		return nil
 	}
 	id := lm.membership.nodeID
-	name := nodename.In(lm.store.Snapshot(), id)
+	name := lm.store.Snapshot().NodeName(id)
 	return []notify.Problem{{
 		Key:  "leader/" + id,
 		Says: fmt.Sprintf("manager %s has no leader: it is cut off, or half or more of the managers are down", name),

@@ -9,8 +9,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -93,6 +93,6 @@ func (n *Node) setFailed(message string, err error) {
 	}
 	n.setState(swarm.LocalNodeStateError, err)
 	if retryable(err) {
-		wakeup.Send(n.retry)
+		pacing.Send(n.retry)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/https/restriction"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
@@ -40,7 +39,7 @@ func dropRestrictedPaths(snap *cluster.Snapshot, failed, s *cluster.Service) (no
 		switch {
 		case slices.ContainsFunc(restriction.Serving(snap, d), isWeakened):
 			note += "; " + d.URL() + " is not restored, because another service restricts access to it"
-		case exceedsGrants(snap, s.Spec.Labels[stacklabel.Key], d):
+		case exceedsGrants(snap, s.Spec.Labels[cluster.LabelStack], d):
 			note += "; " + d.URL() + " is not restored, because it would take requests from a service outside the stack"
 		default:
 			continue

@@ -6,7 +6,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
@@ -45,7 +44,7 @@ type Ended struct {
 // EndedReplicas returns the replicas of a service that have ended for good. It returns none for a job.
 func EndedReplicas(snap *cluster.Snapshot, s *cluster.Service) (ended Ended) {
 	policy := s.Spec.TaskTemplate.RestartPolicy
-	mayBeInit := policy == nil && s.Spec.Labels[stacklabel.Key] != "" // a finished task outlasts the service's label
+	mayBeInit := policy == nil && s.Spec.Labels[cluster.LabelStack] != "" // a finished task outlasts the service's label
 	if modeOf(s).job() {
 		return ended
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/https/restriction"
-	"github.com/miniswarm/miniswarm/internal/image/imagename"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
@@ -130,7 +130,7 @@ func RestorePreviousSpec(s *cluster.Service) {
 	s.Spec.Labels = volumeplace.GroupAfterRollback(s.Spec.Labels, was.Spec.Labels)
 	s.Spec.Labels = hostdata.Inherit(&s.Spec, was.Spec.Labels)
 	keptPorts := restriction.KeepHostAddresses(&s.Spec, restriction.Ports(&was.Spec), nil, nil)
-	if was.RegistryAuth == "" || !imagename.SameRegistry(&was.Spec, &s.Spec) {
+	if was.RegistryAuth == "" || !imageref.SameRegistry(&was.Spec, &s.Spec) {
 		s.RegistryAuth = was.PreviousRegistryAuth
 	}
 	s.SpecVersion = was.PreviousSpecVersion

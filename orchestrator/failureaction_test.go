@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 func TestARollbackWaitsForAMigrationOfItsStack(t *testing.T) {
@@ -24,9 +23,9 @@ func TestARollbackWaitsForAMigrationOfItsStack(t *testing.T) {
 		s := newSim(t)
 		s.commit(cluster.CreateOf(&cluster.Release{ID: "r", Stack: tc.released, Number: 1, State: tc.release}))
 		s.runScript("node add n1\n\nservice web\n\nservice migrate job=1/1")
-		s.setService("migrate", func(c *cluster.Service) { c.Spec.Labels = map[string]string{stacklabel.Key: tc.stackOfJob} })
+		s.setService("migrate", func(c *cluster.Service) { c.Spec.Labels = map[string]string{cluster.LabelStack: tc.stackOfJob} })
 		s.setService("web", func(c *cluster.Service) {
-			c.Spec.Labels = map[string]string{stacklabel.Key: "shop"}
+			c.Spec.Labels = map[string]string{cluster.LabelStack: "shop"}
 			c.Spec.UpdateConfig = &swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionRollback}
 		})
 		expect := func(want swarm.UpdateState) {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
@@ -135,4 +134,4 @@ func dropEmptySlots(tx *draft, s *service, refilled map[int]bool) {
 }
 
 // statusTime returns when the task's latest status was stored, by the leader's clock if that is known.
-func statusTime(t *cluster.Task) time.Time { return tasktime.Reported(t) }
+func statusTime(t *cluster.Task) time.Time { return t.ReportedAt() }

@@ -9,7 +9,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
@@ -37,7 +36,7 @@ func TestAReplicaWithDataPassesOnItsHostname(t *testing.T) {
 			s := newSim(t)
 			s.runScript("history 0\n\nnode add n1\n\nservice db replicas=0")
 			s.setService("db", func(c *cluster.Service) {
-				c.Spec.Labels = map[string]string{stacklabel.Key: "shop"}
+				c.Spec.Labels = map[string]string{cluster.LabelStack: "shop"}
 				c.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "app:1", Mounts: list}
 			})
 			s.runScript("service db replicas=1\n\nrun 1m") // without a release, it gets no name, as under 0.8

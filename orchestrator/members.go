@@ -9,7 +9,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
@@ -32,7 +31,7 @@ type stackMembers struct {
 	stores, forming members.Stores
 }
 
-func stackOf(s *cluster.Service) string { return s.Spec.Labels[stacklabel.Key] }
+func stackOf(s *cluster.Service) string { return s.Spec.Labels[cluster.LabelStack] }
 
 func (ix memberIndex) setService(old, new *cluster.Service) {
 	if old != nil && new != nil && old.SpecVersion == new.SpecVersion {

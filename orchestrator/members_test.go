@@ -11,7 +11,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
 )
@@ -36,7 +35,7 @@ func newStoreSim(t *testing.T, settings ...string) *storeSim {
 			if name == "db4" {
 				c.Spec.Mode.Replicated.Replicas = new(uint64(0))
 			}
-			c.Spec.Labels = map[string]string{stacklabel.Key: "app"}
+			c.Spec.Labels = map[string]string{cluster.LabelStack: "app"}
 			c.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: "volume", Source: name, Target: "/data"}}
 		})
 		s.settle()
@@ -351,7 +350,7 @@ func TestMembersCanOptOut(t *testing.T) {
 	s := newStoreSim(t)
 	for _, name := range memberNames {
 		s.setService(name, func(c *cluster.Service) {
-			c.Spec.Labels = map[string]string{stacklabel.Key: "app", cluster.LabelStore: "off"}
+			c.Spec.Labels = map[string]string{cluster.LabelStack: "app", cluster.LabelStore: "off"}
 			c.Spec.TaskTemplate.ContainerSpec.Image = "app:2"
 		})
 	}

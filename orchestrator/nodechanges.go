@@ -9,7 +9,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
 )
 
 // Observing the change of a node only marks the node. The next pass marks the affected slots, and evicts tasks.
@@ -183,7 +182,7 @@ const orphanAfter = 24 * time.Hour
 func (p *Planner) setOrphanTimer(n *node) {
 	at := noTime
 	if n.obj != nil && n.tasks > 0 && !n.obj.DownSince.IsZero() {
-		if at = p.clock.clamped(n.obj.DownSince); n.obj.Status.Message != nodeleft.Message {
+		if at = p.clock.clamped(n.obj.DownSince); n.obj.Status.Message != cluster.NodeLeftMessage {
 			at = at.Add(orphanAfter)
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -29,7 +28,7 @@ const (
 	rebootGrace = 5 * time.Minute
 )
 
-func (s *service) inStack() bool { return s.obj.Spec.Labels[stacklabel.Key] != "" }
+func (s *service) inStack() bool { return s.obj.Spec.Labels[cluster.LabelStack] != "" }
 
 // holderFor returns the task whose replica volumes t should get, nil if there is none or t has no choice.
 func holderFor(tx *draft, s *service, t *cluster.Task) *cluster.Task {

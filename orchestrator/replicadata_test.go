@@ -8,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -32,7 +31,7 @@ func simWithReplicaVolumes(t *testing.T, stack, stays string) (s *sim, holder st
 }
 
 func dataLabels(stack, stays string) map[string]string {
-	labels := map[string]string{stacklabel.Key: stack, cluster.LabelStayWithVolumes: stays}
+	labels := map[string]string{cluster.LabelStack: stack, cluster.LabelStayWithVolumes: stays}
 	if stays == "" {
 		labels[cluster.LabelAutoscale] = "max=4,cpu=1"
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -115,7 +115,7 @@ func failoverOf(snap *cluster.Snapshot, t *cluster.Task) *failover {
 		if o.ID == t.ID || o.ServiceID != s.ID || o.DesiredState == swarm.TaskStateRemove {
 			continue
 		}
-		isNewer := o.Replaces == t.ID || tasktime.Compare(&o.Task, &t.Task) > 0
+		isNewer := o.Replaces == t.ID || wallclock.CompareTasks(&o.Task, &t.Task) > 0
 		followsLoss := isNewer && !o.CreatedAt.Before(n.DownSince)
 		switch {
 		case o.NodeID == n.ID && isStartingOrRunning(o):

@@ -16,7 +16,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
 	"github.com/miniswarm/miniswarm/internal/job/oneoff"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -270,7 +269,7 @@ func (s *sim) nodeCommand(args []string) error {
 				if args[0] == "stop" {
 					n.Status.Message = cluster.DaemonStoppedMessage
 				} else if args[0] == "leave" {
-					n.Status.Message = nodeleft.Message
+					n.Status.Message = cluster.NodeLeftMessage
 				}
 			})
 		case "unknown":

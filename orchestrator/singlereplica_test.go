@@ -14,7 +14,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumehistory"
@@ -121,7 +120,7 @@ func newDataWorld(t *testing.T, seed uint64, played map[string]int) *dataWorld {
 		case inNamedVolume:
 			w.must(editService(s, []string{"volume=data"}))
 		case inAnonymousVolume:
-			s.Spec.Labels = map[string]string{stacklabel.Key: "shop"}
+			s.Spec.Labels = map[string]string{cluster.LabelStack: "shop"}
 		case inSharedDirectory:
 			s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/nfs", Target: "/data"}}
 		}

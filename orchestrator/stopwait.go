@@ -7,7 +7,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
@@ -76,7 +75,7 @@ func awaitStop(tx *draft, sl *slot, t, old *cluster.Task) bool {
 	}
 	deadline := stopOrdered(tx, t, old).Add(stopLimit(tx, sl.service, &old.Spec))
 	if statuscode.CauseOf(old) == cluster.CauseStopping && old.Spec.ContainerSpec.StopGracePeriod == nil {
-		deadline = deadline.Add(tasktime.WorkerGrace) // its node responds, and may have chosen this grace period
+		deadline = deadline.Add(cluster.WorkerGrace) // its node responds, and may have chosen this grace period
 	}
 	if !tx.now.Before(deadline) {
 		return false
@@ -119,7 +118,7 @@ func showsCutWork(tx *draft, sl *slot, t *cluster.Task) bool {
 	if t.Details == nil || t.Details.Cause != cluster.CauseWorkCut {
 		return false
 	}
-	until := tx.clampTime(tasktime.Reported(t)).Add(cutWorkNotice)
+	until := tx.clampTime(t.ReportedAt()).Add(cutWorkNotice)
 	if !tx.now.Before(until) {
 		return false
 	}

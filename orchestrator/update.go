@@ -8,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
 
@@ -19,10 +18,10 @@ func updateConfig(s *service) swarm.UpdateConfig {
 		c = s.obj.Spec.RollbackConfig
 	}
 	if c == nil {
-		return swarm.UpdateConfig{Parallelism: 1, Monitor: tasktime.DefaultMonitor} // stop-first, no delay, 5 s
+		return swarm.UpdateConfig{Parallelism: 1, Monitor: cluster.DefaultMonitor} // stop-first, no delay, 5 s
 	}
 	set := *c
-	set.Monitor = cmp.Or(set.Monitor, tasktime.DefaultMonitor)
+	set.Monitor = cmp.Or(set.Monitor, cluster.DefaultMonitor)
 	return set
 }
 

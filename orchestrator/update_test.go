@@ -7,18 +7,17 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
 
 func TestUpdateConfig(t *testing.T) {
 	s := newService("s")
 	s.obj = &cluster.Service{}
-	if c := updateConfig(s); c.Parallelism != 1 || c.Monitor != tasktime.DefaultMonitor {
+	if c := updateConfig(s); c.Parallelism != 1 || c.Monitor != cluster.DefaultMonitor {
 		t.Errorf("the default is %+v", c)
 	}
 	s.obj.Spec.UpdateConfig = &swarm.UpdateConfig{Parallelism: 0, Delay: time.Second}
 	s.obj.Spec.RollbackConfig = &swarm.UpdateConfig{Parallelism: 7, Monitor: time.Minute}
-	if c := updateConfig(s); c.Parallelism != 0 || c.Monitor != tasktime.DefaultMonitor || c.Delay != time.Second {
+	if c := updateConfig(s); c.Parallelism != 0 || c.Monitor != cluster.DefaultMonitor || c.Delay != time.Second {
 		t.Errorf("the update's is %+v", c)
 	}
 	s.obj.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted}

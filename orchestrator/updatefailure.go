@@ -8,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
@@ -31,7 +30,7 @@ type failures struct {
 func crashRule(tx *draft, s *service) outcome.CrashRule {
 	rule := outcome.CrashRuleOf(tx.snap, s.obj, tx.now)
 	rule.Monitor = updateConfig(s).Monitor
-	if outcome.NewestRelease(tx.snap, s.obj.Spec.Labels[stacklabel.Key]).ID == "" {
+	if outcome.NewestRelease(tx.snap, s.obj.Spec.Labels[cluster.LabelStack]).ID == "" {
 		rule.Dependencies = nil // Docker's commands keep Swarm's rule, which excuses no exit
 	}
 	return rule

@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/raftstore/internal/storetest"
 	"github.com/miniswarm/miniswarm/raftstore/internal/transport"
+	"github.com/miniswarm/miniswarm/raftstore/transporttest"
 )
 
 // A node can only speak for its own member. A manager that was demoted, but still has its certificate, cannot invent
@@ -109,7 +110,7 @@ func TestANodeCannotSpeakForAnotherMember(t *testing.T) {
 
 // A sender from before or after a recovery of the cluster is refused, whatever its raft id is.
 func TestASenderWithAnotherEpochIsRefused(t *testing.T) {
-	cfg := Config{Dir: storetest.Dir(t), NodeID: "n1", Addr: "n1:1", Bootstrap: true, Key: testKey, Transport: Alone()}
+	cfg := Config{Dir: storetest.Dir(t), NodeID: "n1", Addr: "n1:1", Bootstrap: true, Key: testKey, Transport: transporttest.Alone()}
 	s, err := Open(cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/raftstore/internal/storetest"
+	"github.com/miniswarm/miniswarm/raftstore/transporttest"
 )
 
 func TestMain(m *testing.M) {
@@ -34,8 +35,8 @@ var (
 // group is a group of members in this process. Tests use it in a bubble of testing/synctest, on virtual time.
 type group struct {
 	t       testing.TB
-	net     *Network    // nil if members use HTTP
-	http    *tlsNetwork // nil if they do not
+	net     *transporttest.Network // nil if members use HTTP
+	http    *tlsNetwork            // nil if they do not
 	members []*member
 	tune    func(*Config)
 }
@@ -52,7 +53,7 @@ type member struct {
 
 // newGroup returns a group without members. tune, if not nil, changes the configuration of each member.
 func newGroup(t testing.TB, seed uint64, tune func(*Config)) *group {
-	g := &group{t: t, net: NewNetwork(seed), tune: tune}
+	g := &group{t: t, net: transporttest.NewNetwork(seed), tune: tune}
 	t.Cleanup(g.end)
 	return g
 }

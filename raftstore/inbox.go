@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // inbox collects what other goroutines send to the raft loop.
@@ -37,7 +37,7 @@ func (in *inbox) put(change func(*inboxItems)) bool {
 		return false
 	}
 	change(&in.inboxItems)
-	wakeup.Send(in.wake)
+	pacing.Send(in.wake)
 	return true
 }
 

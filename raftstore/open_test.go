@@ -8,11 +8,12 @@ import (
 
 	"github.com/miniswarm/miniswarm/raftstore/internal/disk"
 	"github.com/miniswarm/miniswarm/raftstore/internal/storetest"
+	"github.com/miniswarm/miniswarm/raftstore/transporttest"
 )
 
 func TestOpenRefusesAWrongConfiguration(t *testing.T) {
 	dir := storetest.Dir(t)
-	good := Config{Dir: dir, NodeID: "n1", Addr: "a:1", Transport: Alone(), Key: testKey}
+	good := Config{Dir: dir, NodeID: "n1", Addr: "a:1", Transport: transporttest.Alone(), Key: testKey}
 	refuse := func(changes map[string]func(*Config)) {
 		t.Helper()
 		for name, change := range changes {

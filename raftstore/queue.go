@@ -3,7 +3,7 @@ package raftstore
 import (
 	"sync"
 
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // queue passes items from any number of goroutines to one, in order. push never blocks. Raft limits how much work is in
@@ -12,7 +12,7 @@ type queue[T any] struct {
 	mu    sync.Mutex
 	items []T
 	// wake has a token while there may be items.
-	wake wakeup.Signal
+	wake pacing.Signal
 }
 
 func newQueue[T any]() *queue[T] { return &queue[T]{wake: make(chan struct{}, 1)} }

@@ -8,8 +8,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miniswarm/miniswarm/internal/base/beat"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // loop owns the raft node. It only decides. Other goroutines write the log, apply entries and send messages, so the
@@ -37,7 +36,7 @@ type loop struct {
 	diskProgress uint64
 	// diskKeptUp is the last tick at which this member led, and had stored all that was committed.
 	diskKeptUp uint64
-	diskHangs  logthrottle.Failure // while this member leads
+	diskHangs  pacing.Failure // while this member leads
 
 	reads     readRounds
 	rollCalls []*rollCall
@@ -128,7 +127,7 @@ func (l *loop) isIdleSoleMember() bool {
 // slowTick returns the time until the next tick of a member that rests alone. Such ticks keep the age of [Store.Stale]
 // well below an election timeout.
 func (l *loop) slowTick() time.Duration {
-	return beat.Until(l.s.cfg.Tick * time.Duration(l.s.cfg.ElectionTicks) / 4)
+	return pacing.UntilBeat(l.s.cfg.Tick * time.Duration(l.s.cfg.ElectionTicks) / 4)
 }
 
 // step passes the items from the inbox to raft.

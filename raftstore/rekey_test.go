@@ -9,13 +9,14 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/raftstore/internal/disk"
+	"github.com/miniswarm/miniswarm/raftstore/transporttest"
 )
 
 // reopen opens the directory of a member that has ended, with these keys only. It returns the number of objects.
 func reopen(t *testing.T, m *member, key []byte, older ...[]byte) (objects int, err error) {
 	t.Helper()
 	cfg := m.cfg
-	cfg.Dir, cfg.Bootstrap, cfg.Transport, cfg.Key, cfg.OlderKeys = m.dir, false, Alone(), key, older
+	cfg.Dir, cfg.Bootstrap, cfg.Transport, cfg.Key, cfg.OlderKeys = m.dir, false, transporttest.Alone(), key, older
 	s, err := Open(cfg)
 	if err != nil {
 		return 0, err

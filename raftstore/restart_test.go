@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/raftstore/internal/storetest"
+	"github.com/miniswarm/miniswarm/raftstore/transporttest"
 )
 
 // deposeWithEntries isolates the leader, makes it write entries that the others do not get, and waits until the others
@@ -50,7 +51,7 @@ func TestOverwrittenEntriesDoNotComeBack(t *testing.T) {
 			}
 			old.kill()
 			cfg := old.cfg
-			cfg.Dir, cfg.Bootstrap, cfg.Transport, cfg.Key = old.dir, false, Alone(), key
+			cfg.Dir, cfg.Bootstrap, cfg.Transport, cfg.Key = old.dir, false, transporttest.Alone(), key
 			s, err := Open(cfg)
 			if err != nil {
 				t.Fatal(err)
@@ -81,7 +82,7 @@ func TestASnapshotReplacesAConflictingLog(t *testing.T) {
 		}
 		old.kill()
 		cfg := old.cfg
-		cfg.Dir, cfg.Bootstrap, cfg.Transport = old.dir, false, Alone()
+		cfg.Dir, cfg.Bootstrap, cfg.Transport = old.dir, false, transporttest.Alone()
 		s, err := Open(cfg)
 		if err != nil {
 			t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 	"github.com/miniswarm/miniswarm/raftstore/internal/storetest"
+	"github.com/miniswarm/miniswarm/raftstore/transporttest"
 )
 
 // createGroup makes a group with one member from the disk of m, and returns the configuration that opens it.
@@ -178,7 +179,7 @@ func crashedStore(t *testing.T, n int) Config {
 	m.mustPut("last")
 	m.kill()
 	cfg := m.cfg
-	cfg.Dir, cfg.Bootstrap, cfg.Transport = m.dir, false, Alone()
+	cfg.Dir, cfg.Bootstrap, cfg.Transport = m.dir, false, transporttest.Alone()
 	return cfg
 }
 

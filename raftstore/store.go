@@ -58,7 +58,7 @@ type Store struct {
 	addresses peerAddresses
 	// snapshotsSending counts snapshots on the way to followers. The log in memory is kept for them.
 	snapshotsSending atomic.Int32
-	sendFailures     sync.Map // of *logthrottle.Failure by raft id: snapshots that could not be sent
+	sendFailures     sync.Map // of *pacing.Failure by raft id: snapshots that could not be sent
 	// keepEntries and keepSnapshots follow the cluster's settings; see raftsettings.go.
 	keepEntries, keepSnapshots atomic.Uint64
 	// snapshotMu prevents that snapshots are written and installed at the same time.

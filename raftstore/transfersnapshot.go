@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // A follower that is too far behind for the log gets a snapshot from the leader. These methods are the transport's
@@ -32,8 +32,8 @@ func (s *Store) OpenSnapshot(index uint64) (SnapshotSource, error) {
 // SnapshotSent implements [Local].
 func (s *Store) SnapshotSent(raftID uint64, err error) {
 	s.snapshotsSending.Add(-1)
-	known, _ := s.sendFailures.LoadOrStore(raftID, &logthrottle.Failure{})
-	failure := known.(*logthrottle.Failure)
+	known, _ := s.sendFailures.LoadOrStore(raftID, &pacing.Failure{})
+	failure := known.(*pacing.Failure)
 	if err == nil {
 		failure.Recovered(s.cfg.Now())
 	} else if log, since := failure.Failed(s.cfg.Now(), ""); log {

@@ -21,12 +21,3 @@ func NewHTTPTransport(cfg HTTPTransportConfig) Transport { return transport.NewH
 // HeaderNode is the header with the node of the calling member. The server of [Store.Handler] must check it against the
 // client certificate.
 const HeaderNode = transport.HeaderNode
-
-// Alone returns a Transport without connections, for groups that never have a second member: in tests and tools.
-func Alone() Transport { return transport.Alone() }
-
-// Network connects members in one process, for tests and simulations.
-type Network = transport.Network
-
-// NewNetwork returns a network without faults. Its random decisions depend only on the seed.
-func NewNetwork(seed uint64) *Network { return transport.NewNetwork(seed) }

@@ -11,8 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 )
 
 // This file adds counterfactuals to the explanation of a placement. It changes a node or the task in the Accounts (the
@@ -119,7 +118,7 @@ func (d *requirements) whatIfsAgainst(t *cluster.Task, nd *node) []whatIf {
 	}
 	for n := 1; n <= mostTasks; n++ {
 		here := slices.Repeat([]Placement{{NodeID: nd.id}}, n)
-		more := strings.Replace(plural.Count(n, "task"), " ", " more ", 1)
+		more := strings.Replace(humanize.Count(n, "task"), " ", " more ", 1)
 		add(float64(n), "had "+more+" of another service").added = assigned(&cluster.Task{}, here)
 		add(float64(n), "had "+more+" of this service").added = assigned(t, here)
 	}
@@ -130,7 +129,7 @@ func (d *requirements) whatIfsAgainst(t *cluster.Task, nd *node) []whatIf {
 	}
 	if free := nd.mem - nd.usedMem; d.mem > 0 {
 		c := add(float64(free-d.mem)/float64(d.mem),
-			fmt.Sprintf("had less than %s free instead of %s", bytesize.Text(d.mem), bytesize.Text(free)))
+			fmt.Sprintf("had less than %s free instead of %s", humanize.Bytes(d.mem), humanize.Bytes(free)))
 		c.node.Description.Resources.MemoryBytes = nd.usedMem + d.mem - 1
 	}
 	// Pausing the node always changes the decision and tells little, so it ranks after the added tasks.
@@ -198,7 +197,7 @@ func (d *requirements) addResources(c *whatIf, nd *node) {
 	}
 	if short := nd.usedMem + d.mem - nd.mem; short > 0 {
 		has.MemoryBytes += short
-		c.assume(float64(short)/float64(max(d.mem, short)), "%s had another %s free", nd.name(), bytesize.Text(short))
+		c.assume(float64(short)/float64(max(d.mem, short)), "%s had another %s free", nd.name(), humanize.Bytes(short))
 	}
 	for _, q := range d.genericOn(nd) {
 		g := nd.generic[q.kind]

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 )
 
 // This file explains why a task gets its node. It repeats the placement on the Accounts, the scheduler's index of nodes
@@ -213,7 +213,7 @@ func (d *Decision) why(branchTasks map[string]int) string {
 			theirs := branchTasks[branchKey(row.Branch[:level+1])]
 			if mine < theirs {
 				return fmt.Sprintf("nodes with %s %q have %s of this service, those with %q have %d; in %[2]q, %[6]s",
-					descriptor, winner.Branch[level], plural.Count(mine, "task"), row.Branch[level], theirs,
+					descriptor, winner.Branch[level], humanize.Count(mine, "task"), row.Branch[level], theirs,
 					d.whyInBranch(winner, others, level))
 			}
 		}
@@ -248,7 +248,7 @@ func (d *Decision) whyFirst(winner *NodeResult, others []*NodeResult) string {
 		return fmt.Sprintf("%s has the fewest tasks of this service: %d, %s", w, winner.ServiceTasks, othersHave(others))
 	case !pack && winner.ServiceTasks == next.ServiceTasks && winner.ActiveTasks < next.ActiveTasks:
 		return fmt.Sprintf("%s and %s both have %s of this service; %s has fewer tasks in total: %d, %s has %d",
-			w, n, plural.Count(winner.ServiceTasks, "task"), w, winner.ActiveTasks, n, next.ActiveTasks)
+			w, n, humanize.Count(winner.ServiceTasks, "task"), w, winner.ActiveTasks, n, next.ActiveTasks)
 	case winner.NodeID < next.NodeID:
 		return fmt.Sprintf("%s and %s are equally suitable; the lower node id decides", w, n)
 	}

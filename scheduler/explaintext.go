@@ -8,7 +8,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 )
 
 // Text returns the decision for people to read. The short form says which nodes got tasks, and what they had before. It
@@ -29,7 +29,7 @@ func (d *Decision) writeShort(b *strings.Builder) {
 		fmt.Fprintf(b, "%d of %d tasks got a node\n", d.Placed, d.Wanted)
 	}
 	for _, c := range d.Winners {
-		fmt.Fprintf(b, "%s got %s: it had %s\n", cmp.Or(c.Hostname, c.NodeID), plural.Count(c.Tasks, "task"), c.load())
+		fmt.Fprintf(b, "%s got %s: it had %s\n", cmp.Or(c.Hostname, c.NodeID), humanize.Count(c.Tasks, "task"), c.load())
 	}
 	if more := d.WinnerNodes - len(d.Winners); more > 0 {
 		fmt.Fprintf(b, "and %d more nodes\n", more)
@@ -45,7 +45,7 @@ func (d *Decision) writeShort(b *strings.Builder) {
 
 // load returns what ranked the node.
 func (c *Choice) load() string {
-	text := fmt.Sprintf("%s of this service, %d in all", plural.Count(c.ServiceTasks, "task"), c.ActiveTasks)
+	text := fmt.Sprintf("%s of this service, %d in all", humanize.Count(c.ServiceTasks, "task"), c.ActiveTasks)
 	if c.ReservedPercent > 0 {
 		text += fmt.Sprintf(", %.4g%% reserved", c.ReservedPercent)
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
@@ -41,7 +40,7 @@ func (a *Accounts) recordFailure(t *cluster.Task) {
 	if nd == nil || nd.obj == nil {
 		return
 	}
-	at := tasktime.Reported(t)
+	at := t.ReportedAt()
 	if wallclock.Age(a.failuresSwept, at) >= failureWindow {
 		a.sweepFailures(at)
 	}

@@ -9,8 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 )
 
@@ -71,7 +70,7 @@ func resourceDetail(d *requirements, nd *node, passed bool) string {
 		}
 	}
 	compare(nd.cpu-nd.usedCPU, d.cpu, cpus, " CPU", " NanoCPUs")
-	compare(nd.mem-nd.usedMem, d.mem, bytesize.Text, " of memory", " bytes of memory")
+	compare(nd.mem-nd.usedMem, d.mem, humanize.Bytes, " of memory", " bytes of memory")
 	for _, q := range d.genericOn(nd) {
 		g := nd.generic[q.kind]
 		left := g.left()
@@ -190,6 +189,6 @@ func hostPortDetail(d *requirements, nd *node, passed bool) string {
 }
 
 func maxReplicasDetail(d *requirements, nd *node, _ bool) string {
-	tasks := plural.Count(int(d.service.count(nd.num)), "task")
+	tasks := humanize.Count(int(d.service.count(nd.num)), "task")
 	return fmt.Sprintf("has %s of this service, and the limit per node is %d", tasks, d.max)
 }

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
@@ -59,9 +59,9 @@ func (f Filter) explanation(n int) string {
 	case e == nil:
 		return ""
 	case e.text == nil:
-		return "the " + e.name + " excludes " + plural.Count(n, "node")
+		return "the " + e.name + " excludes " + humanize.Count(n, "node")
 	}
-	return e.text.Text(plural.Count(n, "node"))
+	return e.text.Text(humanize.Count(n, "node"))
 }
 
 // filterCounts counts nodes by the first filter that they failed.

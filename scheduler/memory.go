@@ -8,8 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
@@ -167,8 +166,8 @@ func (d *requirements) withMemory(explanation string, nodes []*node) string {
 		rooms[i] = mebibytes(nd.room(d.memory)) + " on " + nd.name()
 	}
 	return fmt.Sprintf("%s; a replica needs about %s, and there is room for %s",
-		explanation, mebibytes(d.need), plural.FirstFew(rooms, maxRoomsShown))
+		explanation, mebibytes(d.need), humanize.FirstFew(rooms, maxRoomsShown))
 }
 
 // mebibytes formats an estimate, whose smaller parts mean nothing.
-func mebibytes(bytes int64) string { return bytesize.Text(bytes >> 20 << 20) }
+func mebibytes(bytes int64) string { return humanize.Bytes(bytes >> 20 << 20) }

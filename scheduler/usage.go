@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 )
 
 // Resources are amounts of what tasks can reserve.
@@ -88,4 +88,4 @@ func CompareNames(a, b string) int {
 func FormatCPUs(nano int64) string { return cpus(nano) }
 
 // FormatBytes formats a size as the scheduler's explanations do: "1.5 GiB".
-func FormatBytes(bytes int64) string { return bytesize.Text(bytes) }
+func FormatBytes(bytes int64) string { return humanize.Bytes(bytes) }

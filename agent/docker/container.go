@@ -20,7 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/template"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
-	"github.com/miniswarm/miniswarm/internal/image/imagename"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 )
 
 // Node has the properties of a node that the configuration of its containers depends on.
@@ -72,7 +72,7 @@ func Translate(t *cluster.Task, n Node, networks map[string]string) (*engineclie
 	c := &engineclient.Container{
 		Name: t.FullName(),
 		Config: container.Config{
-			Image:        imagename.Short(engineclient.ImageName(spec.Image)),
+			Image:        imageref.Short(engineclient.ImageName(spec.Image)),
 			Labels:       labels(t, n.ID),
 			Env:          append(x.env, resourceEnv(t.GenericResources)...),
 			Hostname:     x.hostname,

@@ -12,7 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/engine/healthcheck"
 )
@@ -99,7 +99,7 @@ func NewController(rt *Runtime, t *cluster.Task) (*Controller, error) {
 	}
 	c.process = mainProcess{pid: c.status.PID, mayRun: !cluster.Before(t.Status.State, swarm.TaskStateStarting)}
 	c.ports = t.Status.PortStatus
-	c.Readiness = &Readiness{changed: wakeup.New(), domainsChanged: wakeup.New()}
+	c.Readiness = &Readiness{changed: pacing.NewSignal(), domainsChanged: pacing.NewSignal()}
 	_, c.ipv6 = protocol.CutIPv6(t.Status.Message)
 	c.exposed = protocol.ExposedPortsOf(t)
 	return c, nil

@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker/internal/namespaces"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/filekind"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
@@ -54,7 +54,7 @@ func isEditedByUser(m mount.Mount, all []mount.Mount) bool {
 	isOfSystem := hostdata.IsSystemFile(m.Source) && !filekind.IsSource(m.Source)
 	isWritableElsewhere := slices.ContainsFunc(all, func(o mount.Mount) bool {
 		isWritableBind := o.Type == mount.TypeBind && !o.ReadOnly
-		return isWritableBind && o.Target != m.Target && subpath.Within(m.Source, o.Source)
+		return isWritableBind && o.Target != m.Target && pathname.Within(m.Source, o.Source)
 	})
 	return isHostPath && !isOfSystem && !isWritableElsewhere
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 )
 
@@ -50,9 +49,9 @@ func (c *Controller) stopGracefully(ctx context.Context) error {
 	catches := c.handlerCheck()
 	isWorker := limit == nil && catches() && c.servesNoClients()
 	if isWorker {
-		limit = new(tasktime.WorkerGrace)
+		limit = new(cluster.WorkerGrace)
 	}
-	kill := Kill{Grace: cmp.Or(limit, new(tasktime.DefaultGrace)).Truncate(time.Second)} // as the engine does
+	kill := Kill{Grace: cmp.Or(limit, new(cluster.DefaultGrace)).Truncate(time.Second)} // as the engine does
 	before, _ := c.Status()
 	began := time.Now()
 
@@ -77,7 +76,7 @@ func (c *Controller) watchStop(ctx context.Context, kill Kill, isWorker bool, ca
 	if !retry.Sleep(ctx, slowExit) {
 		return kill
 	}
-	ignored := Kill{Grace: tasktime.DefaultGrace}
+	ignored := Kill{Grace: cluster.DefaultGrace}
 	kill.Handling = catches()
 	if isWorker && !kill.Handling {
 		kill = ignored

@@ -12,7 +12,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/engine/healthcheck"
 )
 
@@ -34,7 +33,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 	if c.rt.Listeners == nil || len(ports) == 0 || have.State.Pid == 0 {
 		return nil
 	}
-	started, timeout := healthcheck.StartedAt(have), tasktime.ListenGrace
+	started, timeout := healthcheck.StartedAt(have), cluster.ListenGrace
 	pauses := retry.Pauses{Min: minCheckPause, Max: maxCheckPause}
 	for {
 		open, err := c.rt.Listeners(have.State.Pid)
@@ -49,12 +48,12 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 			return nil
 		}
 		now, _ := c.Readiness.Get()
-		age, longest := time.Since(started), max(tasktime.ListenGrace, min(now.Timeout, lenientTimeout))
+		age, longest := time.Since(started), max(cluster.ListenGrace, min(now.Timeout, lenientTimeout))
 		awaitsExposedPort := promised && len(closed) == len(ports)
 		hasRunBefore := now.Rollback || now.Failover
 		awaitsFirstPort := (hasRunBefore || c.isNewInStack()) && len(open) == 0
 		if awaitsExposedPort || awaitsFirstPort {
-			timeout = min(age+tasktime.ListenGrace, longest) // a program does not open all its ports at one moment
+			timeout = min(age+cluster.ListenGrace, longest) // a program does not open all its ports at one moment
 		}
 		switch {
 		case age >= timeout:
@@ -63,7 +62,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 				"todo", "check the target ports, and that the program listens on 0.0.0.0; "+
 					"give a slow program a health check")
 			return nil
-		case age >= tasktime.ListenGrace:
+		case age >= cluster.ListenGrace:
 			c.showProblem(fmt.Sprintf("not ready yet: it has %s to listen on port %d at 0.0.0.0", longest, closed[0]))
 		default:
 			c.showProblem("")

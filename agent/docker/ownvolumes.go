@@ -10,7 +10,6 @@ import (
 	"github.com/docker/docker/api/types/volume"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 // VolumeInspector is the part of the engine that describes volumes; [CopyEngine] implements it.
@@ -48,6 +47,6 @@ func (l *launch) checkOwnVolumes(ctx context.Context) error {
 func isPlainVolume(v volume.Volume) bool { return v.Driver == "local" && len(v.Options) == 0 }
 
 func (c *Controller) isOfOtherStack(v volume.Volume) bool {
-	stack := v.Labels[stacklabel.Key]
-	return stack != "" && stack != c.task.ServiceAnnotations.Labels[stacklabel.Key]
+	stack := v.Labels[cluster.LabelStack]
+	return stack != "" && stack != c.task.ServiceAnnotations.Labels[cluster.LabelStack]
 }

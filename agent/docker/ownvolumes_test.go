@@ -9,7 +9,6 @@ import (
 	"github.com/docker/docker/api/types/volume"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
@@ -25,12 +24,12 @@ func (all volumesByName) InspectVolume(_ context.Context, name string) (volume.V
 func TestAKeysVolumeMustBePlain(t *testing.T) {
 	bind := volume.Volume{Driver: "local", Options: map[string]string{"o": "bind", "device": "/"}}
 	c := &Controller{task: &cluster.Task{}, rt: &Runtime{Volumes: volumesByName{
-		"plain": {Driver: "local", Labels: map[string]string{stacklabel.Key: "shop"}},
-		"other": {Driver: "local", Labels: map[string]string{stacklabel.Key: "prod"}},
+		"plain": {Driver: "local", Labels: map[string]string{cluster.LabelStack: "shop"}},
+		"other": {Driver: "local", Labels: map[string]string{cluster.LabelStack: "prod"}},
 		"bind":  bind, "unrecorded": bind, "plugin": {Driver: "nfs"},
 	}}}
 	c.task.Labels = map[string]string{cluster.LabelOwnVolumes: "new,plain,other,bind,plugin"}
-	c.task.ServiceAnnotations.Labels = map[string]string{stacklabel.Key: "shop"}
+	c.task.ServiceAnnotations.Labels = map[string]string{cluster.LabelStack: "shop"}
 	for name, refused := range map[string]bool{
 		"new": false, "plain": false, "unrecorded": false, "other": true, "bind": true, "plugin": true,
 	} {

@@ -7,8 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/beat"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
@@ -67,7 +66,7 @@ func (p *Presence) current() context.Context {
 // Lose records a sign that the engine is gone. Run finds out when it is back.
 func (p *Presence) Lose() {
 	if p != nil && p.set(true) {
-		wakeup.Send(p.lost)
+		pacing.Send(p.lost)
 	}
 }
 
@@ -105,7 +104,7 @@ func (p *Presence) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-p.lost:
-		case <-time.After(beat.Until(pause)):
+		case <-time.After(pacing.UntilBeat(pause)):
 		}
 	}
 }

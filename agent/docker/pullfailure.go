@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
-	"github.com/miniswarm/miniswarm/internal/image/registryerror"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 )
 
 // pullRetryPeriod is how long after its first failure a pull is repeated.
@@ -37,11 +37,11 @@ func (im *Images) fetchWithRetries(ctx context.Context, key pullKey) error {
 }
 
 func isTransientPullError(err error) bool {
-	return registryerror.IsTransient(err) && !errors.Is(err, engineclient.ErrUnavailable)
+	return imageref.IsTransient(err) && !errors.Is(err, engineclient.ErrUnavailable)
 }
 
 // failsEverywhere reports whether the error is about the image, its credentials or the image store.
 func failsEverywhere(err error) bool {
-	return registryerror.IsFinal(err) || errors.Is(err, blobfetch.ErrMissing) ||
+	return imageref.IsFinal(err) || errors.Is(err, blobfetch.ErrMissing) ||
 		errors.Is(err, blobfetch.ErrDamaged) || errors.Is(err, blobfetch.ErrUnreachable)
 }

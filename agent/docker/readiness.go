@@ -14,10 +14,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/engine/healthcheck"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
@@ -46,9 +45,9 @@ type Readiness struct {
 	now     protocol.Readiness
 	known   bool
 	cause   cluster.Cause
-	changed wakeup.Signal
+	changed pacing.Signal
 	// domainsChanged wakes keepRedirect.
-	domainsChanged wakeup.Signal
+	domainsChanged pacing.Signal
 }
 
 // Set applies the criteria that the leader has sent.
@@ -236,9 +235,9 @@ func (c *Controller) compare(
 ) shortfall {
 	switch told, _ := c.Readiness.Get(); {
 	case told.Lenient:
-		return c.unmet(ctx, expected, tasktime.ListenGrace)
-	case time.Since(w.began) < tasktime.ListenGrace: // the only replica gets no traffic before its status has the lack
-		return c.confirm(ctx, expected, tasktime.ListenGrace)
+		return c.unmet(ctx, expected, cluster.ListenGrace)
+	case time.Since(w.began) < cluster.ListenGrace: // the only replica gets no traffic before its status has the lack
+		return c.confirm(ctx, expected, cluster.ListenGrace)
 	case c.Readiness.Cause() == cluster.CauseBadResponse: // the leader's decision is due
 		return c.confirm(ctx, expected, runningProbeTimeout)
 	}
@@ -279,7 +278,7 @@ func (c *Controller) reportShortfall(
 	case keepsFailing:
 		c.Readiness.setCause(cluster.CauseBadResponse)
 		c.showProblem(statuscode.NotReadyYet.Text(fmt.Sprintf("for over %s, %s", outcome.BadResponseTimeout, w.lack.text)))
-	case age >= tasktime.ListenGrace:
+	case age >= cluster.ListenGrace:
 		w.late = 0 // the timeout may have been raised
 		c.Readiness.setCause("")
 		c.showProblem(statuscode.NotReadyYet.Text(w.lack.text))

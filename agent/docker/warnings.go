@@ -9,7 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress/plan"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 )
@@ -97,7 +97,7 @@ func (c *Controller) closedPublishedPorts(open map[uint16]int) (list string, isU
 			closed = append(closed, fmt.Sprintf("%d/tcp", port))
 		}
 	}
-	return plural.FirstFew(closed, maxNamed), isUp
+	return humanize.FirstFew(closed, maxNamed), isUp
 }
 
 func (c *Controller) setPullError(err error) {

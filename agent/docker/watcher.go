@@ -8,8 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/events"
 
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
@@ -159,7 +159,7 @@ func (w *Watcher) closed() {
 func (w *Watcher) wakeAllLocked() {
 	for _, subs := range w.subs {
 		for s := range subs {
-			wakeup.Send(s.c)
+			pacing.Send(s.c)
 		}
 	}
 }
@@ -173,6 +173,6 @@ func (w *Watcher) event(m events.Message) {
 		w.UnwatchedStart()
 	}
 	for s := range subs {
-		wakeup.Send(s.c)
+		pacing.Send(s.c)
 	}
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
@@ -99,7 +98,7 @@ func (c *Controller) exitedUnseen() bool {
 // the engine is back before the first signal.
 func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 	spec := c.task.Spec.ContainerSpec
-	grace := tasktime.DefaultGrace
+	grace := cluster.DefaultGrace
 	if spec.StopGracePeriod != nil {
 		grace = *spec.StopGracePeriod
 	}

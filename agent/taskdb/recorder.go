@@ -10,7 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 // write. After a crash the engine and the managers supply what was not written.
 type Recorder struct {
 	log  *slog.Logger
-	wake wakeup.Signal
+	wake pacing.Signal
 
 	mu       sync.Mutex                  // guards all fields below
 	tasks    map[string]*Task            // by id; nil: removed
@@ -43,7 +43,7 @@ type Recorder struct {
 func NewRecorder(log *slog.Logger) *Recorder {
 	return &Recorder{
 		log:      log,
-		wake:     wakeup.New(),
+		wake:     pacing.NewSignal(),
 		tasks:    map[string]*Task{},
 		networks: map[string]*cluster.Network{},
 	}

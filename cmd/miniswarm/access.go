@@ -20,8 +20,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/grants"
 	"github.com/miniswarm/miniswarm/internal/access/relay"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
-	"github.com/miniswarm/miniswarm/internal/base/shellword"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
@@ -188,9 +188,9 @@ func createGrant(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 // serveCommand returns the forced command for a key's line in authorized_keys. It depends neither on PATH nor on
 // environment variables.
 func serveCommand(a api.GrantResponse) string {
-	command := shellword.Of(cmp.Or(a.Program, "/usr/bin/miniswarm")) + serveArguments(a.Grant)
+	command := humanize.ShellWord(cmp.Or(a.Program, "/usr/bin/miniswarm")) + serveArguments(a.Grant)
 	if a.Socket != "" && "unix://"+a.Socket != daemonclient.DefaultHost {
-		command += " --socket " + shellword.Of(a.Socket)
+		command += " --socket " + humanize.ShellWord(a.Socket)
 	}
 	return command
 }

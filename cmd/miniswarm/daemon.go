@@ -11,7 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/localdaemon"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/systemd"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/node"
@@ -81,7 +81,7 @@ restart the daemon with a new value for the option.`,
 			if err != nil {
 				return err
 			}
-			beat.Shift()
+			pacing.ShiftBeat()
 			if err := localdaemon.Protect(); err != nil { // usual in a container, and the daemon works without it
 				logger.Debug("not protected against a lack of memory", "err", err)
 			}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/errortext"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
@@ -104,8 +104,8 @@ func (d *diagnosis) print(w io.Writer, all, colored bool) {
 	}
 	_ = table.Flush()
 	printHints(w, slices.Concat(hints[problems.Failure], hints[problems.Warning], hints[problems.Ok]))
-	fmt.Fprintf(w, "Checked %s: %s, %s, %d ok\n", plural.Count(len(nodes), "node"),
-		plural.Count(counts[problems.Failure], "failure"), plural.Count(counts[problems.Warning], "warning"),
+	fmt.Fprintf(w, "Checked %s: %s, %s, %d ok\n", humanize.Count(len(nodes), "node"),
+		humanize.Count(counts[problems.Failure], "failure"), humanize.Count(counts[problems.Warning], "warning"),
 		counts[problems.Ok])
 }
 

@@ -21,7 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
@@ -80,7 +80,7 @@ func runRebalance(e *cmdenv.Env, c *cli.Context) error {
 		case explainsSkips:
 			fmt.Fprintln(e.Stdout, "Nothing was moved.")
 		default:
-			fmt.Fprintf(e.Stdout, "Nothing was moved; --dry-run lists %s.\n", plural.Count(len(plan.Skipped), "skipped service"))
+			fmt.Fprintf(e.Stdout, "Nothing was moved; --dry-run lists %s.\n", humanize.Count(len(plan.Skipped), "skipped service"))
 		}
 		return nil
 	}
@@ -93,7 +93,7 @@ func runRebalance(e *cmdenv.Env, c *cli.Context) error {
 		return fmt.Errorf("cannot print the moves: %w", err)
 	}
 	if c.Bool("dry-run") {
-		fmt.Fprintf(e.Stdout, "%s would move. Nothing was changed.\n", plural.Count(len(plan.Moves), "replica"))
+		fmt.Fprintf(e.Stdout, "%s would move. Nothing was changed.\n", humanize.Count(len(plan.Moves), "replica"))
 	}
 	if c.Bool("dry-run") || c.Bool("detach") {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // Balancer distributes connections or requests over backends. Use New.
@@ -86,7 +86,7 @@ func (b *Balancer) SetBackends(addresses []string) error {
 		return err
 	}
 	b.pool.set(valid)
-	wakeup.Send(b.changed)
+	pacing.Send(b.changed)
 	return nil
 }
 

@@ -19,8 +19,8 @@ import (
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/network/resolvconf"
 )
 
@@ -108,7 +108,7 @@ func (s *Server) Set(t Table) error {
 	if len(unserved) > 0 {
 		errs = append(errs, fmt.Errorf("no DNS server for %s, such as %s, because this node can hold %d networks with "+
 			"its limit of %d open files: use fewer, or %s",
-			plural.Count(len(unserved), "network"), unserved[0], s.files.Networks(), s.files, openfiles.Hint))
+			humanize.Count(len(unserved), "network"), unserved[0], s.files.Networks(), s.files, openfiles.Hint))
 	}
 	return errors.Join(errs...)
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 const (
@@ -35,7 +35,7 @@ type upstreams struct {
 	slots chan struct{}
 
 	engine     engineServers
-	unreadable logthrottle.Failure // of file, which is tried again for every query
+	unreadable pacing.Failure // of file, which is tried again for every query
 
 	mu      sync.Mutex
 	read    time.Time    // guarded by mu; modification time of the file that was read

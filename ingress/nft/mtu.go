@@ -7,7 +7,6 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"github.com/miniswarm/miniswarm/ingress/internal/vxlan"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
@@ -28,7 +27,7 @@ func (f *family) mtuChains(base plan.Base) []baseChain {
 		out = append(out,
 			rule{"segments fit the underlay", match(device(expr.MetaKeyOIFNAME), clampMSS(mss))},
 			rule{"larger packets are fragmented", match(device(expr.MetaKeyOIFNAME), longerThan(base.PathMTU),
-				[]expr.Any{value(host32(vxlan.MarkOversized)), markPacket()})})
+				[]expr.Any{value(host32(plan.MarkOversized)), markPacket()})})
 	}
 	chains := []baseChain{
 		{hooked(f.table, "mtu-in", filter, nftables.ChainHookPrerouting, mangle), in},
@@ -40,7 +39,7 @@ func (f *family) mtuChains(base plan.Base) []baseChain {
 	// A chain of this type routes a packet again if its mark has changed.
 	reroute := hooked(f.table, "mtu-reroute", nftables.ChainTypeRoute, nftables.ChainHookOutput, -160)
 	return append(chains, baseChain{reroute, []rule{{"VXLAN takes the machine's own route", []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyMARK, Register: reg}, equals(host32(vxlan.MarkOversized)),
+		&expr.Meta{Key: expr.MetaKeyMARK, Register: reg}, equals(host32(plan.MarkOversized)),
 		value(host32(0)), markPacket(),
 	}}}})
 }

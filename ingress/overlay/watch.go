@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // Watcher collects the kernel's notifications about routes, rules, addresses, devices and settings. systemd-networkd
@@ -93,7 +93,7 @@ func (w *Watcher) add(e event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.events[e] = true
-	wakeup.Send(w.C)
+	pacing.Send(w.C)
 }
 
 // Take returns the notifications since the last call.

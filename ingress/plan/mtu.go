@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/miniswarm/miniswarm/ingress/internal/vxlan"
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
@@ -22,7 +21,7 @@ const ruleOversized = rulesBegin - 1
 
 // fitUnderlay adds what is needed if the packets of a network may be too large for the underlay.
 func (b *builder) fitUnderlay() {
-	fits := b.in.UnderlayMTU - vxlan.Overhead(b.in.Self.Underlay)
+	fits := b.in.UnderlayMTU - VXLANOverhead(b.in.Self.Underlay)
 	isLarger := func(o Overlay) bool { return o.MTU > fits }
 	if b.in.UnderlayMTU == 0 || !slices.ContainsFunc(b.out.Overlays, isLarger) {
 		return
@@ -31,7 +30,7 @@ func (b *builder) fitUnderlay() {
 	if b.in.Self.Underlay.Is6() || b.in.UnderlayDevice == "" {
 		return // the kernel does not fragment VXLAN over IPv6, and a single node sends nothing
 	}
-	const mark, unlimited = vxlan.MarkOversized, math.MaxUint16 - 15 // the kernel's largest MTU of a route
+	const mark, unlimited = MarkOversized, math.MaxUint16 - 15 // the kernel's largest MTU of a route
 	b.out.Rules = append(b.out.Rules, Rule{Priority: ruleOversized, Mark: mark, Mask: ^uint32(0), Table: mark})
 	// No packet takes this route. Only a firewall's OUTPUT chain sees its device.
 	b.out.Routes = append(b.out.Routes, Route{

@@ -4,8 +4,6 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
-
-	"github.com/miniswarm/miniswarm/ingress/internal/vxlan"
 )
 
 func TestPacketsFitTheUnderlay(t *testing.T) {
@@ -42,8 +40,8 @@ func TestPacketsFitTheUnderlay(t *testing.T) {
 			if four.Table.PathMTU != c.path || six.Table.PathMTU != c.path {
 				t.Errorf("path MTU %d, and %d for IPv6, want %d", four.Table.PathMTU, six.Table.PathMTU, c.path)
 			}
-			hasRule := slices.ContainsFunc(four.Rules, func(r Rule) bool { return r.Table == vxlan.MarkOversized })
-			hasRoute := slices.ContainsFunc(four.Routes, func(r Route) bool { return r.Table == vxlan.MarkOversized })
+			hasRule := slices.ContainsFunc(four.Rules, func(r Rule) bool { return r.Table == MarkOversized })
+			hasRoute := slices.ContainsFunc(four.Routes, func(r Route) bool { return r.Table == MarkOversized })
 			if hasRule != c.fragments || hasRoute != c.fragments {
 				t.Errorf("for fragments: rule %t, route %t, want %t", hasRule, hasRoute, c.fragments)
 			}

@@ -17,7 +17,6 @@
 // imagestore/reconcile.go removes the files that no record names, and package imageclean removes unneeded images from
 // each node's engine.
 //
-// Package imagename normalizes the names of images.
-// Package imagepin is for images of a registry: it keeps a service's digest while the registry does not respond.
-// Package registryerror classifies a registry's errors. Package hiddenfiles finds an image's files that a volume hides.
+// Package imageref is for images of a registry: it normalizes names, keeps a service's digest while the registry does
+// not respond, and classifies the registry's errors. Package hiddenfiles finds an image's files that a volume hides.
 package image

@@ -1,5 +1,5 @@
 // Package job is the subsystem for tasks that run to completion. It has no code, and its packages commit nothing.
 //
-// jobs computes a job's progress. jobstarter says which runs of cron jobs are due, and manager/timedwork.go commits
+// jobs computes a job's progress, and says which runs of cron jobs are due. manager/timedwork.go commits
 // them. oneoff has the tasks of "service run", which are not replicas.
 package job

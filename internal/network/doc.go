@@ -3,9 +3,9 @@
 //
 //   - hostrange describes the addresses that a machine uses outside the cluster.
 //   - dualstack derives the IPv6 addresses of an overlay network from its IPv4 addresses.
-//   - bridgeoptions names the options of Docker's bridges that overlay networks must refuse.
-//   - nodenetwork describes services that join a bridge of one node's engine.
-//   - domain reads the domains of a service, and pathprefix removes a domain's path from a request's.
+//   - nodenetwork describes services that join a bridge of one node's engine, and the bridge options that overlay
+//     networks must refuse.
+//   - domain reads the domains of a service, and removes a domain's path from a request's.
 //   - resolvconf reads the machine's DNS settings, and derives those of containers.
 //   - sockdiag lists the TCP sockets of a container.
 //

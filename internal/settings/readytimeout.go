@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // This file parses the readiness timeout: how long a new replica may take, during an update, to listen and respond like
@@ -28,11 +28,11 @@ func parseReadyTimeout(value string) (time.Duration, error) {
 func ReadyTimeoutOf(labels map[string]string) time.Duration {
 	value := labels[UpdateReadyTimeout.Label]
 	if value == "" {
-		return tasktime.DefaultReadyTimeout
+		return cluster.DefaultReadyTimeout
 	}
 	d, err := parseReadyTimeout(value)
 	if err != nil { // an older version has stored it unchecked
-		return tasktime.DefaultReadyTimeout
+		return cluster.DefaultReadyTimeout
 	}
 	return d
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/load/simload"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -84,7 +83,7 @@ func (f *Frame) task(id string) *cluster.Task {
 }
 
 // NodeName returns the hostname of a node, or its id if it has none.
-func NodeName(snap *cluster.Snapshot, id string) string { return nodename.In(snap, id) }
+func NodeName(snap *cluster.Snapshot, id string) string { return snap.NodeName(id) }
 
 // TaskName returns the name of the task's replica: "web.3", or "agent.node2" in a global service.
 func TaskName(snap *cluster.Snapshot, t *cluster.Task) string {

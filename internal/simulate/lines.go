@@ -10,8 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -89,7 +88,7 @@ func (f *Frame) Lines() []Line {
 			}
 		case cluster.KindNode:
 			old, n := versions[*cluster.Node](ev)
-			name := nodename.Of(cmp.Or(n, old))
+			name := cmp.Or(n, old).Name()
 			gs.add(lineKey{"node", "", nodeChange(old, n)}, name, "", ev.ID())
 		case cluster.KindService:
 			old, s := versions[*cluster.Service](ev)
@@ -148,12 +147,12 @@ const maxNodeLines = 8
 
 func (f *Frame) placementReason(d *scheduler.Decision) string {
 	if f.scored(d) {
-		return fmt.Sprintf("placed on %s by %s", plural.Count(d.WinnerNodes, "node"), d.Strategy)
+		return fmt.Sprintf("placed on %s by %s", humanize.Count(d.WinnerNodes, "node"), d.Strategy)
 	}
 	if d.Strategy == scheduler.Pack {
-		return "packed onto " + plural.Count(d.WinnerNodes, "node")
+		return "packed onto " + humanize.Count(d.WinnerNodes, "node")
 	}
-	return "spread over " + plural.Count(d.WinnerNodes, "node")
+	return "spread over " + humanize.Count(d.WinnerNodes, "node")
 }
 
 // scored reports whether the frame's Scorer has made the decision.
@@ -174,7 +173,7 @@ func (f *Frame) nodeLoad(d *scheduler.Decision, nodeID string) string {
 				c.ReservedPercent)
 		default:
 			return fmt.Sprintf(", which until then had %s of %s and %s in total",
-				plural.Count(c.ServiceTasks, "task"), d.Service, plural.Count(c.ActiveTasks, "task"))
+				humanize.Count(c.ServiceTasks, "task"), d.Service, humanize.Count(c.ActiveTasks, "task"))
 		}
 	}
 	return ""

@@ -5,7 +5,7 @@ import (
 	"maps"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 )
 
 // MeasureMemory says how many bytes each replica of the named service uses. As on real nodes, the leader learns that
@@ -22,7 +22,7 @@ func (w *World) MeasureMemory(service string, bytes int64) {
 		w.state.SetMemory(&m)
 		w.passDue = true
 		w.Notef("a replica of %s is measured to use %s, so further ones start only where that fits; "+
-			"Swarm has no such filter", service, bytesize.Text(bytes))
+			"Swarm has no such filter", service, humanize.Bytes(bytes))
 		return nil
 	}))
 }

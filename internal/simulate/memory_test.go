@@ -12,7 +12,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -379,7 +378,7 @@ func createGroup(w *World) error {
 		s.ID, s.Spec.Name = name, name
 		s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(i + 1))}
 		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: name}
-		s.Spec.Labels = map[string]string{cluster.LabelPlacementGroup: `{"name":"g"}`, stacklabel.Key: "s"}
+		s.Spec.Labels = map[string]string{cluster.LabelPlacementGroup: `{"name":"g"}`, cluster.LabelStack: "s"}
 		changes = append(changes, cluster.CreateOf(s))
 	}
 	return w.Commit(changes...)

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -138,7 +138,7 @@ func Summarize(moves []Move) string {
 		{KindStop, "stop"}, {KindWait, "find no node"},
 	} {
 		if n := counts[k[0]]; n > 0 {
-			parts = append(parts, plural.Count(n, "replica")+" would "+k[1])
+			parts = append(parts, humanize.Count(n, "replica")+" would "+k[1])
 		}
 	}
 	return cmp.Or(strings.Join(parts, ", "), "No replica would move") + "."

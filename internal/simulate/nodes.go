@@ -11,8 +11,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/silence"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -107,7 +105,7 @@ func FindNodes(f Frame, refs ...string) ([]*cluster.Node, error) {
 func nodeNames(nodes []*cluster.Node) string {
 	names := make([]string, len(nodes))
 	for i, n := range nodes {
-		names[i] = nodename.Of(n)
+		names[i] = n.Name()
 	}
 	return List(names)
 }
@@ -157,7 +155,7 @@ func (w *World) markUnreachable(nodes []*cluster.Node) {
 // adjustTimeouts extends the time until unreachable nodes are Down during a mass silence, and shortens it afterward. A
 // leader that has failed gets no extra time.
 func (w *World) adjustTimeouts() {
-	var count silence.Count
+	var count cluster.SilenceCount
 	var silent []timerKey
 	leader := w.Leader()
 	for n := range w.Snapshot().Nodes() {
@@ -169,7 +167,7 @@ func (w *World) adjustTimeouts() {
 			silent = append(silent, key)
 		}
 	}
-	usual, extended := w.now.Add(w.timing.Down), silence.MassFactor*w.timing.Down
+	usual, extended := w.now.Add(w.timing.Down), cluster.MassSilenceFactor*w.timing.Down
 	delayed := false
 	for _, key := range silent {
 		switch at := w.timers.byKey[key].at; {

@@ -18,7 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -225,7 +225,7 @@ func (c *change) readNewNodes(f form, snap *cluster.Snapshot) error {
 		m.Description.Engine.Plugins = other.Description.Engine.Plugins
 		break
 	}
-	c.title = "the cluster gets " + plural.Count(int(n), "new node")
+	c.title = "the cluster gets " + humanize.Count(int(n), "new node")
 	c.machines = slices.Repeat([]simulate.Machine{m}, int(n))
 	return cmp.Or(countErr, resourcesErr)
 }

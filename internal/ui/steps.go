@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -58,8 +58,8 @@ func stepOf(f *simulate.Frame, number int) step {
 		s.Lines = append(s.Lines, line{Kind: "status", Text: fmt.Sprintf("and %d more", len(lines)-maxLines)})
 	case len(lines) == 0 && f.Full:
 		s.Lines = []line{{Kind: "status", Text: fmt.Sprintf("the cluster has %s and %s",
-			plural.Count(f.Snapshot.Len(cluster.KindNode), "node"),
-			plural.Count(f.Snapshot.Len(cluster.KindService), "service"))}}
+			humanize.Count(f.Snapshot.Len(cluster.KindNode), "node"),
+			humanize.Count(f.Snapshot.Len(cluster.KindService), "service"))}}
 	}
 	return s
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/load/queueing"
 	"github.com/miniswarm/miniswarm/internal/load/simload"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
@@ -146,7 +146,7 @@ func (c *change) readLoad(f form, s *cluster.Service) error {
 	c.title = fmt.Sprintf("%s gets %d requests/s", s.Spec.Name, level)
 	if c.kind == "users" {
 		edit.Users, edit.Rate = edit.Rate, nil
-		c.title = s.Spec.Name + " gets " + plural.Count(int(level), "user")
+		c.title = s.Spec.Name + " gets " + humanize.Count(int(level), "user")
 	}
 	if text := f["cost"]; text != "" {
 		if _, err := strconv.ParseFloat(text, 64); err == nil {

@@ -14,8 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
@@ -169,7 +168,7 @@ func (b *baselines) observe(ctx context.Context, serviceID string, next *cluster
 func (b *baselines) run(ctx context.Context) error {
 	var observations errgroup.Group
 	observations.SetLimit(maxObservations)
-	for beat.Wait(ctx, time.Second) {
+	for pacing.WaitForBeat(ctx, time.Second) {
 		snap := b.d.cfg.Store.Snapshot()
 		if changes := b.unstored(snap); len(changes) > 0 {
 			if _, err := b.d.cfg.Store.Propose(ctx, &cluster.Txn{Time: time.Now(), Changes: changes}); err != nil {
@@ -196,18 +195,18 @@ func (b *baselines) takeDue(snap *cluster.Snapshot, svc *cluster.Service, now ti
 	if t == nil {
 		return false
 	}
-	reported := tasktime.Reported(t)
+	reported := t.ReportedAt()
 	age := wallclock.Age(reported, now)
 	o := b.service(svc.ID)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	isNew := !o.reported.Equal(reported) || o.version != svc.SpecVersion
 	isDue := isNew || !o.next.IsZero() && !now.Before(o.next)
-	if age < tasktime.ListenGrace || !isDue {
+	if age < cluster.ListenGrace || !isDue {
 		return false
 	}
 	o.version, o.reported, o.next = svc.SpecVersion, reported, time.Time{}
-	if age < tasktime.DefaultReadyTimeout {
+	if age < cluster.DefaultReadyTimeout {
 		o.next = now.Add(age)
 	}
 	return true

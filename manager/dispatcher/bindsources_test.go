@@ -9,14 +9,13 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 )
 
 func TestBindSourcesIncludeThoseOfARollback(t *testing.T) {
 	inWorld(t, func(w *world) {
 		s := &cluster.Service{}
-		s.Spec.Labels, s.PreviousSpec = map[string]string{stacklabel.Key: "s"}, &swarm.ServiceSpec{}
+		s.Spec.Labels, s.PreviousSpec = map[string]string{cluster.LabelStack: "s"}, &swarm.ServiceSpec{}
 		s.PreviousSpec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
 			Mounts: []mount.Mount{{Type: mount.TypeBind, Source: "/old"}},
 		}
@@ -50,7 +49,7 @@ func TestNodeIsToldOfExternalVolumesOnlyInReleasedStacks(t *testing.T) {
 		}
 		for stack, want := range map[string]string{"released": "nfs,db-2", "docker": ""} {
 			s, n, task := &cluster.Service{}, &cluster.Node{}, &cluster.Task{}
-			s.ID, s.Spec.Name, s.Spec.Labels, n.ID = stack, stack, map[string]string{stacklabel.Key: stack}, stack+"-node"
+			s.ID, s.Spec.Name, s.Spec.Labels, n.ID = stack, stack, map[string]string{cluster.LabelStack: stack}, stack+"-node"
 			task.ID, task.ServiceID, task.NodeID, task.Slot = stack+"-task", s.ID, n.ID, 2
 			task.DesiredState, task.Status.State = swarm.TaskStateRunning, swarm.TaskStateAssigned
 			task.Spec.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{

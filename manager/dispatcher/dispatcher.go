@@ -14,7 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -97,10 +97,10 @@ type Dispatcher struct {
 	usage              *usageSamples
 	proxies            proxies
 	rejoinWait         rejoinWait
-	unchecked          sync.Map            // by task id; see Unchecked
-	confirmed          sync.Map            // times by node id; see Confirmed
-	goingDown          sync.Map            // by node id; see isGoingDown
-	storeStatusFailure logthrottle.Failure // failures to store which nodes are down
+	unchecked          sync.Map       // by task id; see Unchecked
+	confirmed          sync.Map       // times by node id; see Confirmed
+	goingDown          sync.Map       // by node id; see isGoingDown
+	storeStatusFailure pacing.Failure // failures to store which nodes are down
 
 	mu       sync.Mutex
 	sessions map[string]*session       // guarded by mu; by node id

@@ -17,7 +17,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -217,7 +216,7 @@ func (d *Dispatcher) proxyProblems(check uint64) (all []ProxyProblem) {
 	sessions := maps.Clone(d.sessions)
 	d.mu.Unlock()
 	for n := range d.cfg.Store.Snapshot().Nodes() {
-		p := ProxyProblem{NodeID: n.ID, Hostname: nodename.Of(n)}
+		p := ProxyProblem{NodeID: n.ID, Hostname: n.Name()}
 		switch s := sessions[n.ID]; {
 		case n.Status.State != swarm.NodeStateReady:
 		case s != nil && !s.dataPlane:

@@ -10,7 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
@@ -53,7 +53,7 @@ func (d *Dispatcher) drained(t *cluster.Task) bool {
 		if protocol.Unhealthy(t.Status) {
 			dr.limit = now // its requests may never end
 		}
-		wakeup.Send(d.drainsChanged)
+		pacing.Send(d.drainsChanged)
 	}
 	return !dr.release.IsZero() && !now.Before(dr.release)
 }
@@ -166,7 +166,7 @@ func (d *Dispatcher) ackedByAllLocked(now time.Time, needed uint64) (least uint6
 	// Only an acknowledgement of the slowest node can change the result, so those of other nodes wake nobody.
 	if s := d.sessions[slowest]; s != nil {
 		if s.ackAwaited.Store(true); s.meshAcked.Load() != least {
-			wakeup.Send(d.drainsChanged)
+			pacing.Send(d.drainsChanged)
 		}
 	}
 	return least, slowest

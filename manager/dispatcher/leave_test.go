@@ -6,8 +6,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
 )
 
 func TestANodeThatLeaves(t *testing.T) {
@@ -25,7 +25,7 @@ func TestANodeThatLeaves(t *testing.T) {
 			}
 			original.close()
 			time.Sleep(stopping)
-			want := swarm.NodeStatus{State: swarm.NodeStateDown, Message: nodeleft.Message, Addr: "192.0.2.9"}
+			want := swarm.NodeStatus{State: swarm.NodeStateDown, Message: cluster.NodeLeftMessage, Addr: "192.0.2.9"}
 			got := leave("original")
 			time.Sleep(time.Minute)
 			if later := w.store.Snapshot().Node("n1").Status; got != want || later != want {

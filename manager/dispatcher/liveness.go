@@ -9,10 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
-	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
-	"github.com/miniswarm/miniswarm/internal/base/silence"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // This file implements failure detection. A node's silence is the time since its last message. A short silence makes
@@ -82,7 +79,7 @@ func (d *Dispatcher) watchLiveness(ctx context.Context) error {
 func (d *Dispatcher) nextLivenessCheck(now time.Time) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	next := now.Add(beat.Until(d.timing.period / heartbeatsPerPeriod))
+	next := now.Add(pacing.UntilBeat(d.timing.period / heartbeatsPerPeriod))
 	soon := now.Add(d.timing.period / (2 * heartbeatsPerPeriod))
 	for n := range d.cfg.Store.Snapshot().Nodes() {
 		if n.Failed() && d.sessions[n.ID] == nil {
@@ -121,7 +118,7 @@ func (d *Dispatcher) resetHeartbeatTimersLocked(now time.Time) {
 
 // countSilentLocked counts the ready nodes that are silent.
 func (d *Dispatcher) countSilentLocked(snap *cluster.Snapshot, now time.Time) {
-	var count silence.Count
+	var count cluster.SilenceCount
 	for n := range snap.Nodes() {
 		if n.Status.State == swarm.NodeStateReady {
 			last := later(d.lastHeardLocked(n.ID), d.cfg.Keepalive(n.ID))
@@ -131,7 +128,7 @@ func (d *Dispatcher) countSilentLocked(snap *cluster.Snapshot, now time.Time) {
 	d.silent = count.Silent
 	if d.overload.observeSilence(now, count, d.timing) {
 		d.cfg.Logger.Warn("many nodes unreachable; heartbeat timeout extended",
-			"silent", count.Silent, "nodes", count.Nodes, "limit", silence.MassFactor*d.timing.downAfter(),
+			"silent", count.Silent, "nodes", count.Nodes, "limit", cluster.MassSilenceFactor*d.timing.downAfter(),
 			"todo", "unless those nodes were stopped, check this manager's network and load")
 	}
 }
@@ -144,7 +141,7 @@ func (d *Dispatcher) downAfterLocked(nodeID string, now time.Time) time.Duration
 	isExcused := d.overload.massSilence(now, d.timing) && !isFailedLeader
 	isStarting := nodeID == d.cfg.NodeID && d.sessions[nodeID] == nil && d.heard[nodeID].IsZero()
 	if isExcused || isStarting {
-		return silence.MassFactor * d.timing.downAfter()
+		return cluster.MassSilenceFactor * d.timing.downAfter()
 	}
 	return d.overload.downAfter(d.timing)
 }
@@ -199,10 +196,10 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 		}
 	}
 	if d.mesh.marked() > 0 {
-		wakeup.Send(d.meshChanged)
+		pacing.Send(d.meshChanged)
 	}
 	if len(d.drains) > 0 {
-		wakeup.Send(d.drainsChanged) // a drain does not wait for unreachable nodes
+		pacing.Send(d.drainsChanged) // a drain does not wait for unreachable nodes
 	}
 	d.mu.Unlock()
 	if len(changes) == 0 {
@@ -243,10 +240,10 @@ func (d *Dispatcher) storeLeave(ctx context.Context, nodeID, instance string) er
 	if n == nil || n.Instance != instance { // a clone must not end the tasks of the machine that runs them
 		return explainedError{errors.New("a removed or duplicate node has left the cluster")}
 	}
-	status := swarm.NodeStatus{State: swarm.NodeStateDown, Message: nodeleft.Message, Addr: n.Status.Addr}
+	status := swarm.NodeStatus{State: swarm.NodeStateDown, Message: cluster.NodeLeftMessage, Addr: n.Status.Addr}
 	change := cluster.PatchNode(nodeID, cluster.NodePatch{Status: &status})
 	_, err := d.cfg.Store.Propose(ctx, &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{change}})
-	return explainedError{errors.Join(errors.New(nodeleft.Message), err)}
+	return explainedError{errors.Join(errors.New(cluster.NodeLeftMessage), err)}
 }
 
 // lastHeardLocked returns when the node was last heard. A node that was not heard in this term counts as heard when all

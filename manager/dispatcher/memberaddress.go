@@ -3,7 +3,6 @@ package dispatcher
 import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -57,7 +56,7 @@ func sameSpecs(a, b *cluster.Service) bool {
 
 // addMemberAddresses gives the entry of a store member the addresses by which its peers know it.
 func addMemberAddresses(entry *protocol.MeshService, snap *cluster.Snapshot, svc *cluster.Service, store []string) {
-	if members.Declared(&svc.Spec) == "" && !hasRelease(snap, svc.Spec.Labels[stacklabel.Key]) {
+	if members.Declared(&svc.Spec) == "" && !hasRelease(snap, svc.Spec.Labels[cluster.LabelStack]) {
 		return
 	}
 	var addrs []protocol.BackendAddr

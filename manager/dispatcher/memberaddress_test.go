@@ -9,13 +9,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 func redisMember(name string) *cluster.Service {
 	s := &cluster.Service{}
 	s.ID, s.Spec.Name = name, "shop_"+name
-	s.Spec.Labels = map[string]string{stacklabel.Key: "shop"}
+	s.Spec.Labels = map[string]string{cluster.LabelStack: "shop"}
 	s.Spec.Mode.Replicated = &swarm.ReplicatedService{}
 	s.Spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: backID}}
 	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{

@@ -13,7 +13,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 )
@@ -178,7 +177,7 @@ func TestWhatVisitorsOfOneReplicaGet(t *testing.T) {
 func TestConnectionsAreHeldUntilTheSuccessorRuns(t *testing.T) {
 	label := ""
 	asMember := func(s *cluster.Service) {
-		s.Spec.Labels = map[string]string{stacklabel.Key: "shop", cluster.LabelStore: label}
+		s.Spec.Labels = map[string]string{cluster.LabelStack: "shop", cluster.LabelStore: label}
 		s.Spec.Mode.Replicated = &swarm.ReplicatedService{}
 		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
 			Image: "etcd", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: s.ID, Target: "/data"}},

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // This file batches changes of the routing table (the mesh) and sends them to the nodes' sessions. Every update costs
@@ -111,9 +111,9 @@ func (d *Dispatcher) publishMesh() int {
 	d.trackEarlyDrainsLocked(update)
 	d.meshes.Store(d.meshes.Load().with(update, d.mesh.current))
 	for _, s := range d.sessions {
-		wakeup.Send(s.meshDue)
+		pacing.Send(s.meshDue)
 	}
-	wakeup.Send(d.drainsChanged)
+	pacing.Send(d.drainsChanged)
 	return len(d.sessions)
 }
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/silence"
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // This file prevents cascading failures. A node that is silent (sends no heartbeats) is marked Down, which causes work:
@@ -48,7 +48,7 @@ func (o *overload) observeLag(now time.Time, lag time.Duration) {
 }
 
 // observeSilence records how many of the ready nodes are silent. It reports whether a mass silence has begun.
-func (o *overload) observeSilence(now time.Time, count silence.Count, t timing) (begun bool) {
+func (o *overload) observeSilence(now time.Time, count cluster.SilenceCount, t timing) (begun bool) {
 	o.small = !count.IsLargeCluster()
 	if !count.IsMass() {
 		return false
@@ -82,7 +82,7 @@ func (d *Dispatcher) extendReturn(now time.Time, sessions uint64) {
 	defer d.mu.Unlock()
 	t := d.timing
 	if sessions >= massArrival && now.Sub(d.returnedBy) < t.suspectAfter() &&
-		now.Sub(d.created) < 2*silence.MassFactor*t.reconnectWindow() {
+		now.Sub(d.created) < 2*cluster.MassSilenceFactor*t.reconnectWindow() {
 		d.returnedBy = later(d.returnedBy, now.Add(min(2*t.reconnectWindow(), t.downAfter())))
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // connectMany creates nodes with sessions. The sessions end with the dispatcher.
@@ -256,7 +256,7 @@ func TestUpdatesAnswerHeartbeatsInALargeCluster(t *testing.T) {
 			w.d.mu.Lock()
 			w.d.timing.nodes, w.d.timing.period = nodes, time.Minute // nodes are counted once in a period
 			w.d.mu.Unlock()
-			wakeup.Send(w.d.periodChanged)
+			pacing.Send(w.d.periodChanged)
 			a := w.connect("n1")
 			time.Sleep(100 * time.Millisecond)
 			for i := range 3 { // the first heartbeat always gets a response, and the fourth follows no update

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -14,7 +13,7 @@ import (
 // a deploy key has deployed for its stack. The node refuses to mount such a volume if it has something else under that
 // name, which could give the key access to the host's files (agent/docker/ownvolumes.go).
 func withOwnVolumes(t *cluster.Task, c *cluster.Cluster) *cluster.Task {
-	stack := t.ServiceAnnotations.Labels[stacklabel.Key]
+	stack := t.ServiceAnnotations.Labels[cluster.LabelStack]
 	if c == nil || len(c.VolumeOwners) == 0 || stack == "" {
 		return t
 	}

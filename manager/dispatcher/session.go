@@ -18,7 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
 )
 
@@ -386,7 +386,7 @@ func (s *session) lastHeard() time.Time {
 	return s.lastMessage()
 }
 
-func (s *session) wakeWriter() { wakeup.Send(s.wake) }
+func (s *session) wakeWriter() { pacing.Send(s.wake) }
 
 // end ends the session and does not wait for it.
 func (s *session) end(cause error) { s.cancel(cause) }
@@ -416,7 +416,7 @@ func (s *session) read(ctx context.Context) error {
 			}
 			s.confirmTasks(time.Now())
 			s.d.cfg.Counters.Heartbeats.Add(1)
-			wakeup.Send(s.heartbeatDue)
+			pacing.Send(s.heartbeatDue)
 		case m.Status != nil, m.Hello != nil:
 			if err := s.storeMessage(ctx, m); err != nil {
 				return err
@@ -428,7 +428,7 @@ func (s *session) read(ctx context.Context) error {
 		case m.Busy != nil:
 			s.busyTasks = m.Busy.Tasks
 			s.reportOpenRequests()
-			wakeup.Send(s.d.drainsChanged)
+			pacing.Send(s.d.drainsChanged)
 		case m.MeshAck != nil:
 			s.handleMeshAck(*m.MeshAck)
 		}
@@ -468,6 +468,6 @@ func (s *session) handleMeshAck(a protocol.MeshAck) {
 		s.reportOpenRequests() // the node would have named them by now
 	}
 	if first := s.meshAcked.Swap(a.Seq) == 0; s.ackAwaited.Swap(false) || first {
-		wakeup.Send(s.d.drainsChanged)
+		pacing.Send(s.d.drainsChanged)
 	}
 }

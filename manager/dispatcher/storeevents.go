@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // followStore passes every committed change to the routing table (d.mesh), and wakes the sessions (the connections to
@@ -97,7 +97,7 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 		}
 	}
 	if d.mesh.marked() > marked || d.mesh.urgent != urgent {
-		wakeup.Send(d.meshChanged)
+		pacing.Send(d.meshChanged)
 	}
 	if wakeAll {
 		d.wakeAllLocked()

@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // This file derives heartbeat intervals and failure timeouts from the heartbeat period and the cluster's size. A node's
@@ -94,6 +94,6 @@ func (d *Dispatcher) setTimingLocked(t timing) {
 		d.resetHeartbeatTimersLocked(time.Now())
 	}
 	d.timing = t
-	wakeup.Send(d.periodChanged)
+	pacing.Send(d.periodChanged)
 	d.wakeAllLocked()
 }

@@ -7,8 +7,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
@@ -19,7 +18,7 @@ const maxSamplesSize = 256 << 10
 // usageSamples keeps the resource usage that nodes report, in the leader's in-memory metrics history. Sessions only
 // leave their reports here, so a reader of the history never delays their heartbeats.
 type usageSamples struct {
-	arrived wakeup.Signal
+	arrived pacing.Signal
 
 	pendingMu sync.Mutex
 	pending   map[string]pendingSamples // guarded by pendingMu; the latest of each node
@@ -35,7 +34,7 @@ type pendingSamples struct {
 
 func newUsageSamples() *usageSamples {
 	return &usageSamples{
-		arrived: wakeup.New(), pending: map[string]pendingSamples{}, history: usage.NewHistory(time.Now()),
+		arrived: pacing.NewSignal(), pending: map[string]pendingSamples{}, history: usage.NewHistory(time.Now()),
 	}
 }
 
@@ -85,7 +84,7 @@ func (u *usageSamples) run(
 	ctx context.Context, store Store, period time.Duration, setPeriod func(time.Duration),
 ) error {
 	// Ticks fall between the samples of this node, on a beat for which the daemon wakes anyway.
-	untilTick := func() time.Duration { return beat.Until(period) + period/2 }
+	untilTick := func() time.Duration { return pacing.UntilBeat(period) + period/2 }
 	tick := time.NewTimer(untilTick())
 	defer tick.Stop()
 	for {

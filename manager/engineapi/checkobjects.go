@@ -17,7 +17,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/stack/grouping"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
@@ -216,7 +215,7 @@ func (c *objectCheck) serviceRequest(spec swarm.ServiceSpec, planned map[string]
 }
 
 func inSameStack(a, b map[string]string) bool {
-	return a[stacklabel.Key] == b[stacklabel.Key]
+	return a[cluster.LabelStack] == b[cluster.LabelStack]
 }
 
 // objectNamed returns the object with that name, or nil. Unlike objects.Find, it does not match id prefixes.

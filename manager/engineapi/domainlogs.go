@@ -12,7 +12,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
@@ -51,13 +50,13 @@ func domainLogs(c Manager, w http.ResponseWriter, r *http.Request, q requestlog.
 			continue // a follower is told, because the node may come back
 		}
 		if why := whyNoLog(n); why != "" {
-			send(requestlog.Entry{Node: nodename.Of(n), Notice: "its requests are missing: " + why})
+			send(requestlog.Entry{Node: n.Name(), Notice: "its requests are missing: " + why})
 			continue
 		}
 		for _, svc := range logged {
 			ofNode := q
 			ofNode.ServiceID, ofNode.Host = svc.ID, host
-			sources = append(sources, requestlog.Source{Node: nodename.Of(n), Open: openDomainLog(c, n.ID, ofNode)})
+			sources = append(sources, requestlog.Source{Node: n.Name(), Open: openDomainLog(c, n.ID, ofNode)})
 		}
 	}
 	requestlog.Merge(r.Context(), q, sources, send, func() {

@@ -17,8 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
@@ -121,7 +120,7 @@ func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req d
 func plannedStack(simulated *cluster.Snapshot, plan dryrun.Response) string {
 	for _, p := range plan.Services {
 		if svc := simulated.Service(p.ID); svc != nil {
-			return svc.Spec.Labels[stacklabel.Key]
+			return svc.Spec.Labels[cluster.LabelStack]
 		}
 	}
 	return ""
@@ -145,7 +144,7 @@ func respondWithDryRun[T any](w http.ResponseWriter, r *http.Request, run func(g
 		return steps <= maxDryRunSteps && r.Context().Err() == nil
 	})
 	if err := r.Context().Err(); err != nil {
-		return fmt.Errorf("dry run interrupted after %s: %w; nothing was changed", plural.Count(steps, "step"), err)
+		return fmt.Errorf("dry run interrupted after %s: %w; nothing was changed", humanize.Count(steps, "step"), err)
 	}
 	return reply(w, http.StatusOK, response)
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/explain"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 const (
@@ -24,7 +24,7 @@ type explainIndex struct{ atomic.Pointer[explain.Index] }
 // maintain keeps the index while this manager leads a large cluster, until ctx ends.
 func (x *explainIndex) maintain(ctx context.Context, local Local) {
 	for {
-		if !beat.Wait(ctx, indexPause) {
+		if !pacing.WaitForBeat(ctx, indexPause) {
 			return
 		}
 		if c, err := local.Control(); err == nil && needsIndex(c) {

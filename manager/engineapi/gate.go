@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/relay"
 	"github.com/miniswarm/miniswarm/internal/access/routes"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
@@ -43,7 +43,7 @@ func (g gate) serve(w http.ResponseWriter, r *http.Request) error {
 	var watcher sync.WaitGroup
 	defer func() { cancel(); watcher.Wait() }()
 	watcher.Go(func() {
-		for beat.Wait(ctx, grantPoll) && g.checkGrant(grant) == nil {
+		for pacing.WaitForBeat(ctx, grantPoll) && g.checkGrant(grant) == nil {
 		}
 		cancel()
 	})

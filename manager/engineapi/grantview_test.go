@@ -20,7 +20,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/routes"
 	"github.com/miniswarm/miniswarm/internal/access/view"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -33,7 +32,7 @@ const (
 
 // privateStack returns a stack whose objects all have its name as their id, and a mark in every private field.
 func privateStack(name string) []cluster.Object {
-	labels := map[string]string{stacklabel.Key: name, "api.token": private, "db": "postgres://u:" + private + "@db"}
+	labels := map[string]string{cluster.LabelStack: name, "api.token": private, "db": "postgres://u:" + private + "@db"}
 	options := map[string]string{"o": private}
 	svc := aService(name, name+"_web", 1)
 	svc.Spec.Labels, svc.RegistryAuth, svc.PreviousRegistryAuth = labels, private, private

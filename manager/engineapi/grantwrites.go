@@ -19,7 +19,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
@@ -128,7 +127,7 @@ func admitIn(sim *dryrun.Simulation, r *http.Request, isRelease bool) (pulls *[]
 	}
 	if g := caller.Of(r.Context()).Grant; g != nil {
 		sim.LabelsOf = func(name string) map[string]string {
-			return map[string]string{stacklabel.Key: admit.StackFor(g, name)}
+			return map[string]string{cluster.LabelStack: admit.StackFor(g, name)}
 		}
 	}
 	return pulls

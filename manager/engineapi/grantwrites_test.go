@@ -20,7 +20,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/job/oneoff"
 )
 
@@ -29,7 +28,7 @@ const ownLabels = `"Labels": {"com.docker.stack.namespace": "shop"}`
 var foreignImage = "sha256:" + strings.Repeat("f", 64)
 
 func inStack(stack, name string) swarm.Annotations {
-	return swarm.Annotations{Name: name, Labels: map[string]string{stacklabel.Key: stack}}
+	return swarm.Annotations{Name: name, Labels: map[string]string{cluster.LabelStack: stack}}
 }
 
 // shopSpec returns a service of the stack shop, with some JSON on top.
@@ -279,7 +278,7 @@ func TestKeysAreRefusedOnEveryWay(t *testing.T) {
 			}
 			key.refusedAt(c.field, "POST", key.updatePath("shop_web")+"&rollback=previous", svc.Spec)
 			key.refusedAt(c.field, "POST", api.Plan.Path(), planOf(dryrun.Service{ID: svc.ID, Rollback: true, Spec: svc.Spec}))
-			if bad.Labels[stacklabel.Key] == "shop" { // or it is in no release of the stack
+			if bad.Labels[cluster.LabelStack] == "shop" { // or it is in no release of the stack
 				key.refusedAt(c.field, "POST", api.RollBackStack.Path("shop"), api.RollbackRequest{})
 				key.refusedAt(c.field, "POST", api.RollBackStack.Path("shop"), api.RollbackRequest{DryRun: true})
 			}
@@ -473,7 +472,7 @@ func TestNoStackTakesTheVolumeOfAKeyForItsOwn(t *testing.T) {
 	must[any](key, http.StatusCreated, "POST", "/services/create", shopSpec(t, "shop_web", volumeNamed("shop_eu_data")))
 	spec := shopSpec(t, "shop_eu_db", inMount(`"Type": "volume", "Source": "shop_eu_data", `+
 		`"VolumeOptions": {"Labels": {"com.docker.stack.namespace": "shop_eu"}}`))
-	spec.Labels[stacklabel.Key] = "shop_eu"
+	spec.Labels[cluster.LabelStack] = "shop_eu"
 	admin.refusedAt("", "POST", api.Plan.Path(), planOf(dryrun.Service{Spec: spec}))
 	admin.refusedAt("", "POST", "/services/create", spec)
 	spec.TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions = nil // as for an external volume

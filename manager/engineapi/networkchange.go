@@ -18,7 +18,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/rewrite"
 )
@@ -180,7 +179,7 @@ func checkNetworkUnused(snap *cluster.Snapshot, n *cluster.Network) error {
 
 // taskOwner names the service or the container that a task belongs to, and its node.
 func taskOwner(snap *cluster.Snapshot, t *cluster.Task) string {
-	node := nodename.In(snap, t.NodeID)
+	node := snap.NodeName(t.NodeID)
 	if !t.Attachment() {
 		return fmt.Sprintf("of service %s on node %s", t.ServiceAnnotations.Name, node)
 	}

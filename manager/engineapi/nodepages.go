@@ -16,7 +16,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // nodePages are the node health endpoints and diagnostics, called pages here, that a manager serves for any node.
@@ -69,9 +68,9 @@ func (s *Server) remotePage(c Manager, w http.ResponseWriter, r *http.Request) e
 		return err
 	case n.Status.State == swarm.NodeStateDown:
 		return apierror.Unavailable(
-			"node %s is down; start that machine, or run 'miniswarm doctor' on it", nodename.In(snap, n.ID))
+			"node %s is down; start that machine, or run 'miniswarm doctor' on it", snap.NodeName(n.ID))
 	}
-	proxy := s.nodeProxy(c, n.ID, "cannot reach node "+nodename.In(snap, n.ID))
+	proxy := s.nodeProxy(c, n.ID, "cannot reach node "+snap.NodeName(n.ID))
 	proxy.Rewrite = func(p *httputil.ProxyRequest) {
 		p.SetURL(&url.URL{Scheme: "http", Host: n.ID})
 		p.Out.URL.Path, p.Out.URL.RawPath = protocol.PathNode+"/"+page, ""

@@ -9,7 +9,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -53,7 +52,7 @@ func startRebalance(c Manager, w http.ResponseWriter, r *http.Request, snap *clu
 	for _, m := range slices.Concat(plan.Underway, plan.Moves) {
 		response.Moves = append(response.Moves, api.ReplicaMove{
 			Replica: m.Task.ServiceAnnotations.Name + "." + m.Task.SlotName(),
-			From:    nodename.In(snap, m.Task.NodeID), To: nodename.In(snap, m.To),
+			From:    snap.NodeName(m.Task.NodeID), To: snap.NodeName(m.To),
 			ServiceID: m.Task.ServiceID, TaskID: m.Task.ID,
 		})
 	}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
@@ -213,7 +212,7 @@ func (m *accessModel) deploy(w *world) {
 	}
 	spec := site(m.t, m.pick(modelServices), strings.Join(slices.Compact(routes), ":80,"), fmt.Sprint(len(m.trace)))
 	stack, _, _ := strings.Cut(spec.Name, "_")
-	spec.Labels[stacklabel.Key] = stack
+	spec.Labels[cluster.LabelStack] = stack
 	for _, label := range domain.Restrictions {
 		if m.rand.IntN(4) == 0 {
 			spec.Labels[label] = m.pick(modelValues[label])

@@ -5,12 +5,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/eventstream"
 )
 
 // watchRetry is the pause before the next attempt to watch the cluster.
-const watchRetry = beat.Base
+const watchRetry = pacing.BaseBeat
 
 // Run publishes the events of the cluster while this node is a manager, until ctx ends. Without Run, /events has only
 // the events of the engine, and the audit log is stored only when it is read.
@@ -23,7 +23,7 @@ func (s *Server) Run(ctx context.Context) error {
 		if c, err := s.cfg.Local.Control(); err == nil {
 			s.publishChanges(ctx, c)
 		}
-		if !beat.Wait(ctx, watchRetry) {
+		if !pacing.WaitForBeat(ctx, watchRetry) {
 			return context.Cause(ctx)
 		}
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/routes"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
@@ -59,7 +58,7 @@ func findCompose(c Manager, w http.ResponseWriter, r *http.Request, q api.Compos
 	for _, result := range askComposeHosts[api.ComposeProject](ctx, c, snap, takeover.PathFind, query) {
 		n := result.node
 		if result.err != nil && nodeStatus(result.err) != http.StatusNotFound {
-			response.Unreachable = append(response.Unreachable, nodename.In(snap, n.ID))
+			response.Unreachable = append(response.Unreachable, snap.NodeName(n.ID))
 		}
 		for _, p := range result.items {
 			list := &response.Projects
@@ -72,7 +71,7 @@ func findCompose(c Manager, w http.ResponseWriter, r *http.Request, q api.Compos
 					return isReported && admit.HasVolume(snap, g, volume)
 				})
 			}
-			p.NodeID, p.Node, p.IsActive = n.ID, nodename.In(snap, n.ID), n.Spec.Availability == swarm.NodeAvailabilityActive
+			p.NodeID, p.Node, p.IsActive = n.ID, snap.NodeName(n.ID), n.Spec.Availability == swarm.NodeAvailabilityActive
 			if len(p.Containers)+len(p.Networks) > 0 {
 				*list = append(*list, p)
 			}
@@ -80,7 +79,7 @@ func findCompose(c Manager, w http.ResponseWriter, r *http.Request, q api.Compos
 	}
 	for n := range snap.Nodes() {
 		if !canFindCompose(n) {
-			response.Skipped = append(response.Skipped, nodename.In(snap, n.ID))
+			response.Skipped = append(response.Skipped, snap.NodeName(n.ID))
 		}
 	}
 	slices.Sort(response.Unreachable)
@@ -103,7 +102,7 @@ func checkTakeOver(snap *cluster.Snapshot, r *http.Request) error {
 	for n := range snap.Nodes() {
 		if !replicadata.AreNamedOn(n) {
 			return apierror.Conflict("--take-over needs miniswarm 0.8 or later on all nodes; upgrade %s",
-				nodename.In(snap, n.ID))
+				snap.NodeName(n.ID))
 		}
 	}
 	return nil
@@ -158,7 +157,7 @@ func takeOver(c Manager, w http.ResponseWriter, r *http.Request, req api.TakeOve
 		}
 		for _, id := range p.NodeIDs {
 			pulls = append(pulls, imagecheck.Pull{
-				NodeID: id, NodeName: nodename.In(snap, id), Service: p.Service,
+				NodeID: id, NodeName: snap.NodeName(id), Service: p.Service,
 				Image:     volumecopy.Image{Name: p.Image, Auth: p.Auth},
 				Essential: id == req.NodeID || !slices.Contains(p.NodeIDs, req.NodeID),
 			})
@@ -207,7 +206,7 @@ func returnRequest(snap *cluster.Snapshot, stack, node string) takeover.ReturnRe
 	req := takeover.ReturnRequest{Stack: stack, Remaining: serviceNamesOf(snap, stack), Moved: map[string]string{}}
 	for v := range snap.Volumes() {
 		if now := v.Follow(node); now != node {
-			req.Moved[v.Name] = nodename.In(snap, now)
+			req.Moved[v.Name] = snap.NodeName(now)
 		}
 	}
 	for n := range snap.Networks() {
@@ -259,7 +258,7 @@ func nodeFailure(snap *cluster.Snapshot, node string, err error) error {
 	if refusal, ok := errors.AsType[*nodecall.StatusError](err); ok {
 		err = errors.New(refusal.Reason)
 	}
-	return apierror.Conflict("node %s: %v", nodename.In(snap, node), err)
+	return apierror.Conflict("node %s: %v", snap.NodeName(node), err)
 }
 
 func serviceNamesOf(snap *cluster.Snapshot, stack string) (names []string) {

@@ -14,7 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 )
 
@@ -64,7 +63,7 @@ func (s *Server) taskEngineOnLeader(c Manager, w http.ResponseWriter, r *http.Re
 		return apierror.Conflict("task %s has no node yet: it is %s; "+
 			"see 'miniswarm task explain %[1]s'", t.ID, t.Status.State)
 	}
-	node := nodename.In(snap, t.NodeID)
+	node := snap.NodeName(t.NodeID)
 	if n := snap.Node(t.NodeID); n != nil && n.Status.State == swarm.NodeStateDown {
 		return apierror.Unavailable(
 			"node %s of task %s is down; run 'miniswarm doctor' there, or choose a task on another node", node, t.ID)

@@ -13,7 +13,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumearchive"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
@@ -26,7 +25,7 @@ import (
 
 const (
 	// stoppingLimit is how long the removal of a volume waits for replicas that stop, as they do after 'stack rm'.
-	stoppingLimit = tasktime.WorkerGrace + 20*time.Second
+	stoppingLimit = cluster.WorkerGrace + 20*time.Second
 	removalPoll   = 100 * time.Millisecond
 	// compareLimit is how long a node may compare a volume with the project's files.
 	compareLimit = 10 * time.Second

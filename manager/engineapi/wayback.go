@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
@@ -47,7 +46,7 @@ func restoreCompose(c Manager, w http.ResponseWriter, r *http.Request, req api.R
 	}
 	for _, result := range askComposeHosts[api.RestoredProject](ctx, c, snap, takeover.PathRestore, requestFor) {
 		for _, p := range result.items {
-			p.NodeID, p.Node = result.node.ID, nodename.In(snap, result.node.ID)
+			p.NodeID, p.Node = result.node.ID, snap.NodeName(result.node.ID)
 			restored = append(restored, p)
 		}
 	}

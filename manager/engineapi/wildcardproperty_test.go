@@ -17,7 +17,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
@@ -78,7 +77,7 @@ func runWildcardModel(t *testing.T, seed uint64, oracle *routingOracle) (moves i
 		served = oracle.services(t, admin.control.snapshot())
 		for url, was := range before {
 			now := served[url]
-			isForeign := was.Spec.Labels[stacklabel.Key] != "shop"
+			isForeign := was.Spec.Labels[cluster.LabelStack] != "shop"
 			isOthersRollback := strings.HasPrefix(m.trace[steps], "an update fails: {blog")
 			if isAdministrator || isOthersRollback {
 				continue
@@ -122,7 +121,7 @@ func (m *accessModel) deployWildcards(w *world) {
 	if w == m.admin && m.rand.IntN(2) == 0 {
 		stack, name = "blog", "blog_web"
 	}
-	spec := site(m.t, name, strings.Join(routes, ":80,"), fmt.Sprint(len(m.trace)), stacklabel.Key, stack)
+	spec := site(m.t, name, strings.Join(routes, ":80,"), fmt.Sprint(len(m.trace)), cluster.LabelStack, stack)
 	if w == m.admin && m.rand.IntN(3) == 0 {
 		spec.Labels[allow] = m.pick([]string{"192.0.2.1", "192.0.2.2"})
 	}

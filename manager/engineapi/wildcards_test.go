@@ -11,7 +11,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/access/admit"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -46,7 +45,7 @@ func TestWildcardGrants(t *testing.T) {
 		{"a.w.test", "*.w.test", "a.w.test/x", true, part},
 	} {
 		admin, _ := withLogins(t)
-		admin.createsSite("blog_site", c.foreign, stacklabel.Key, "blog")
+		admin.createsSite("blog_site", c.foreign, cluster.LabelStack, "blog")
 		asked := &cluster.Service{}
 		asked.Spec = site(t, "shop_new", c.asked, "1")
 		if c.certificate {
@@ -64,15 +63,15 @@ func TestWildcardsAndEarlierRoutes(t *testing.T) {
 	// Each function leaves a trace of a route that no service has now.
 	previous := func(stack, route string) func(*world) {
 		return func(w *world) {
-			w.createsSite(stack+"_old", route, stacklabel.Key, stack)
-			w.updated(site(t, stack+"_old", "", "2", stacklabel.Key, stack), "")
+			w.createsSite(stack+"_old", route, cluster.LabelStack, stack)
+			w.updated(site(t, stack+"_old", "", "2", cluster.LabelStack, stack), "")
 		}
 	}
 	released := func(stack string, routes ...string) func(*world) {
 		return func(w *world) {
 			for i, route := range routes {
 				w.control.put(t, &cluster.Release{ID: route, Stack: stack, Number: i + 1, State: cluster.ReleaseSucceeded,
-					Services: []swarm.ServiceSpec{site(t, stack+"_old", route, "1", stacklabel.Key, stack)}})
+					Services: []swarm.ServiceSpec{site(t, stack+"_old", route, "1", cluster.LabelStack, stack)}})
 			}
 		}
 	}
@@ -101,7 +100,7 @@ func TestWildcardsAndEarlierRoutes(t *testing.T) {
 	} {
 		admin, _ := withLogins(t)
 		c.prepare(admin)
-		admin.createsSite("blog_site", c.foreign, stacklabel.Key, "blog")
+		admin.createsSite("blog_site", c.foreign, cluster.LabelStack, "blog")
 		asked := &cluster.Service{}
 		asked.Spec = site(t, "shop_new", c.asked, "1")
 		grant := &cluster.Grant{Name: "wild", Stacks: []string{"shop"}, Domains: strings.Fields(c.granted)}
@@ -114,7 +113,7 @@ func TestWildcardsAndEarlierRoutes(t *testing.T) {
 func TestARouteReturnsBelowTheWildcardOfAnotherStack(t *testing.T) {
 	for _, route := range []string{"a.w.test", "*.w.test/api"} {
 		admin, key := withLogins(t)
-		admin.createsSite("blog_all", "*.w.test", stacklabel.Key, "blog")
+		admin.createsSite("blog_all", "*.w.test", cluster.LabelStack, "blog")
 		admin.createsSite("shop_a", route)
 		want := admin.control.snapshot().ServiceNamed("shop_a").Spec.Labels[cluster.LabelDomain]
 		renamed := site(t, "shop_a", "shop.test/a", "2")
@@ -159,7 +158,7 @@ func TestAWildcardBesideTheRestrictedPathOfAnotherStack(t *testing.T) {
 	} {
 		admin, _ := withLogins(t)
 		key := admin.grant(cluster.Grant{Name: "wild", Stacks: []string{"shop"}, Domains: []string{"*.w.test"}})
-		admin.createsSite("blog_admin", restricted, stacklabel.Key, "blog", allow, "192.0.2.1")
+		admin.createsSite("blog_admin", restricted, cluster.LabelStack, "blog", allow, "192.0.2.1")
 		must[any](key, want, "POST", "/services/create", site(t, "shop_all", "*.w.test", "1"))
 	}
 }
@@ -168,7 +167,7 @@ func TestANameMovesBelowTheWildcardOfTheSameKey(t *testing.T) {
 	admin, _ := withLogins(t)
 	key := admin.grant(cluster.Grant{Name: "wild", Stacks: []string{"shop", "blog"}, Domains: []string{"*.w.test"}})
 	key.createsSite("shop_a", "a.w.test")
-	admin.createsSite("blog_all", "*.w.test", stacklabel.Key, "blog")
+	admin.createsSite("blog_all", "*.w.test", cluster.LabelStack, "blog")
 	key.updated(site(t, "shop_a", "shop.test/a", "2"), "")
 	key.createsSite("shop_b", "a.w.test")
 }

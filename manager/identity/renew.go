@@ -8,7 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 const (
@@ -77,7 +77,7 @@ func NewRenewer(cfg RenewerConfig) (*Renewer, error) {
 // RenewNow makes Run renew the certificate at once, for example after a promotion or demotion. It does not wait and may
 // be called at any time. Several calls before the renewal begins count as one.
 func (r *Renewer) RenewNow() {
-	wakeup.Send(r.now)
+	pacing.Send(r.now)
 }
 
 // Run renews the certificate whenever a random point between 50 % and 80 % of its validity is reached. It returns the

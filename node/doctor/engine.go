@@ -19,7 +19,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
-	"github.com/miniswarm/miniswarm/node/internal/enginefit"
 )
 
 // This file has the checks of 'miniswarm doctor' for Docker Engine. A finding is Good, a Note, Bad (a warning) or
@@ -73,7 +72,7 @@ func (m Machine) engine(ctx context.Context) []problems.Finding {
 				"if you set any, add cgroup_enable=memory to the kernel's command line "+
 				"(/boot/firmware/cmdline.txt on Raspberry Pi OS), and reboot"))
 	}
-	out = append(out, enginefit.Findings(info, m.EngineHost)...)
+	out = append(out, EngineFindings(info, m.EngineHost)...)
 	if m.DataPlane && engineclient.Rootless(info) {
 		out = append(out,
 			problems.Broken(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to the socket "+
@@ -82,7 +81,7 @@ func (m Machine) engine(ctx context.Context) []problems.Finding {
 				"the engine is rootless, so published ports and overlay networks cannot reach its containers"))
 	}
 	out = append(out, m.engineDisks(engineDirs(info, containerdConfig))...)
-	if enginefit.IsSnap(info) { // it always has its own mounts, whatever its systemd unit says
+	if IsSnap(info) { // it always has its own mounts, whatever its systemd unit says
 		return out
 	}
 	return append(out, m.mounts()...)

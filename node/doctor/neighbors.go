@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
@@ -59,7 +59,7 @@ func (t neighborTable) finding() problems.Finding {
 	const check = "neighbor table"
 	says := fmt.Sprintf("the %s neighbor table has %d of at most %d entries", t.family, t.entries, t.limit)
 	if t.overflows > 0 {
-		says += fmt.Sprintf(", and has overflowed %s since boot", plural.Count(t.overflows, "time"))
+		says += fmt.Sprintf(", and has overflowed %s since boot", humanize.Count(t.overflows, "time"))
 	}
 	raise := fmt.Sprintf("'sysctl -w net.%s.neigh.default.gc_thresh3=%d', and add that setting to /etc/sysctl.d.",
 		strings.ToLower(t.family), max(2*t.limit, raisedNeighborLimit))

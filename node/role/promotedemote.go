@@ -9,8 +9,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -133,7 +132,7 @@ func (s *Supervisor[P]) Renewed(before, after identity.Identity) {
 		return
 	}
 	s.cfg.Logger.Info("this node's role changed", "node", s.cfg.NodeID, "before", before.Role, "now", after.Role)
-	wakeup.Send(s.changed)
+	pacing.Send(s.changed)
 }
 
 // Run runs the manager's parts while this node has the role of a manager. It returns when ctx ends, with its cause,
@@ -142,7 +141,7 @@ func (s *Supervisor[P]) Run(ctx context.Context) error {
 	var none P
 	first := s.Parts()
 	defer func() { s.closeUnused(first) }()
-	var failing logthrottle.Failure
+	var failing pacing.Failure
 	for ctx.Err() == nil {
 		if s.cfg.Machine.Role() != identity.Manager {
 			failing.Recovered(time.Now())

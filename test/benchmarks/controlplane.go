@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/raftstore"
+	"github.com/miniswarm/miniswarm/raftstore/transporttest"
 )
 
 // maxChanges is the size of one transaction of a plan, as in package manager.
@@ -39,7 +40,7 @@ func newControl(
 		return nil, nil, err
 	}
 	cfg := raftstore.Config{Dir: dir, NodeID: "bench", Addr: "127.0.0.1:2377", Bootstrap: true,
-		Transport: raftstore.Alone(), Key: make([]byte, raftstore.KeySize)}
+		Transport: transporttest.Alone(), Key: make([]byte, raftstore.KeySize)}
 	for _, f := range tune {
 		f(&cfg)
 	}

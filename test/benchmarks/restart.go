@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/raftstore"
+	"github.com/miniswarm/miniswarm/raftstore/transporttest"
 )
 
 // restart measures a manager with a large cluster: it writes a snapshot, restarts, and gets a second member.
@@ -171,7 +172,7 @@ func (r restart) snapshot(
 func (r restart) reopen(ctx context.Context, dir string, got *restartResult) (err error) {
 	begun := time.Now()
 	store, err := raftstore.Open(raftstore.Config{Dir: dir, NodeID: "node0", Addr: "127.0.0.1:1",
-		Transport: raftstore.Alone(), Key: make([]byte, raftstore.KeySize)})
+		Transport: transporttest.Alone(), Key: make([]byte, raftstore.KeySize)})
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
@@ -46,8 +46,8 @@ type crashingUpdate struct {
 // drawCrashingUpdate draws at least two replicas. If the last replica crashes during an election in which its monitor
 // period ends, the next leader can complete the update before the report arrives (docs/reference/updates.md).
 func drawCrashingUpdate(random *rand.Rand) crashingUpdate {
-	early := time.Second + upTo(random, tasktime.DefaultMonitor-1500*time.Millisecond)
-	late := tasktime.DefaultMonitor + time.Second + upTo(random, 3*time.Second)
+	early := time.Second + upTo(random, cluster.DefaultMonitor-1500*time.Millisecond)
+	late := cluster.DefaultMonitor + time.Second + upTo(random, 3*time.Second)
 	u := crashingUpdate{
 		Replicas: 2 + random.IntN(2),
 		Order:    pick(random, startFirst, stopFirst),
@@ -62,7 +62,7 @@ func drawCrashingUpdate(random *rand.Rand) crashingUpdate {
 
 func (u crashingUpdate) outcome() swarm.UpdateState {
 	switch {
-	case u.Uptime > tasktime.DefaultMonitor:
+	case u.Uptime > cluster.DefaultMonitor:
 		return swarm.UpdateStateCompleted
 	case u.Action == rollBack:
 		return swarm.UpdateStateRollbackCompleted

@@ -26,6 +26,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
+	"github.com/miniswarm/miniswarm/raftstore/transporttest"
 )
 
 const (
@@ -71,7 +72,7 @@ type world struct {
 	seed        uint64
 	dir         string
 	net         *network
-	raftNetwork *raftstore.Network // between stores; nil if the stores use net
+	raftNetwork *transporttest.Network // between stores; nil if the stores use net
 	hosts       []*host
 	managers    int         // initial number; they are the first hosts
 	rolesChange bool        // nodes are promoted and demoted
@@ -218,7 +219,7 @@ func (w *world) build(size *rand.Rand, o options) error {
 	}
 	// messages without delay would come faster than the stores handle them
 	if size.IntN(2) == 0 && w.bugs.forged != snapshotReplies {
-		w.raftNetwork = raftstore.NewNetwork(w.seed)
+		w.raftNetwork = transporttest.NewNetwork(w.seed)
 	}
 	w.rolesChange = size.IntN(4) == 0 || w.bugs.forged != "" || *members
 	workers := 2

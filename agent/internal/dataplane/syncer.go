@@ -15,8 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
 // Mesh is the node's data plane; *ingress.Mesh implements it. Verify may be called at the same time as the other
@@ -51,17 +51,17 @@ const (
 // Triggers make a [Syncer] do something. Other parts of the agent send them.
 type Triggers struct {
 	// Routes applies the whole table: the node, its networks or the table have changed.
-	Routes wakeup.Signal
+	Routes pacing.Signal
 	// Clients updates the DNS server: the node has other containers.
-	Clients wakeup.Signal
+	Clients pacing.Signal
 	// Verify compares the kernel's state with the table. The engine was away, and may have changed rules and devices
 	// when it came back.
-	Verify wakeup.Signal
+	Verify pacing.Signal
 }
 
 // NewTriggers returns triggers that were not sent.
 func NewTriggers() Triggers {
-	return Triggers{Routes: wakeup.New(), Clients: wakeup.New(), Verify: wakeup.New()}
+	return Triggers{Routes: pacing.NewSignal(), Clients: pacing.NewSignal(), Verify: pacing.NewSignal()}
 }
 
 // Config has what a [Syncer] needs.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // VXLANOverhead is what VXLAN adds to a packet inside the tunnel.
@@ -75,6 +75,6 @@ func (t *Tunnel) publish() {
 		}
 	}
 	if old := t.status.Swap(s); old != nil && !old.Announce.Equal(&s.Announce) {
-		wakeup.Send(t.changed)
+		pacing.Send(t.changed)
 	}
 }

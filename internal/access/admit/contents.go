@@ -9,7 +9,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -92,7 +91,7 @@ func (az *authorizer) content(c cluster.Change, o cluster.Object) *denial {
 		needsIt := func(spec *swarm.ServiceSpec) bool {
 			return slices.ContainsFunc(az.uses(spec), func(u use) bool {
 				// In a label, a new object of the service's stack would take the place of one outside.
-				shadows := u.ID == "" && spec.Labels[stacklabel.Key] == stack && stack+"_"+u.Name == v.Spec.Name
+				shadows := u.ID == "" && spec.Labels[cluster.LabelStack] == stack && stack+"_"+u.Name == v.Spec.Name
 				return u.Kind == v.Kind && (u.Name == v.Spec.Name || shadows)
 			})
 		}

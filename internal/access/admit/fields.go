@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -138,7 +137,7 @@ var reservedLabels = []string{"miniswarm.", "io.miniswarm.", "com.docker.", "tra
 func checkLabels(field, stack string, labels map[string]string, allowed ...string) *denial {
 	for _, label := range slices.Sorted(maps.Keys(labels)) {
 		begins := func(prefix string) bool { return strings.HasPrefix(strings.ToLower(label), prefix) }
-		isOwn := label == stacklabel.Key && labels[label] == stack
+		isOwn := label == cluster.LabelStack && labels[label] == stack
 		if slices.ContainsFunc(reservedLabels, begins) && !isOwn && !slices.Contains(allowed, settings.TableLabel(label)) {
 			return notForKeys(field+"["+label+"]", "this label")
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/https/restriction"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
@@ -26,7 +25,7 @@ import (
 func isFromFile(snap *cluster.Snapshot, spec *swarm.ServiceSpec, isRelease bool) bool {
 	networks := spec.TaskTemplate.Networks
 	byName := func(a swarm.NetworkAttachmentConfig) bool { return snap.Network(a.Target) == nil }
-	return spec.Labels[stacklabel.Key] != "" && (slices.ContainsFunc(networks, byName) || isRelease && len(networks) == 0)
+	return spec.Labels[cluster.LabelStack] != "" && (slices.ContainsFunc(networks, byName) || isRelease && len(networks) == 0)
 }
 
 // KeepClosed adds to a file's spec what it omits and may not end, and returns notes about that. old is nil for a new
@@ -38,7 +37,7 @@ func KeepClosed(
 		return nil
 	}
 	const reason = "only a flag, or a file that had it, can remove it"
-	stack, own := spec.Labels[stacklabel.Key], cmp.Or(old, &cluster.Service{})
+	stack, own := spec.Labels[cluster.LabelStack], cmp.Or(old, &cluster.Service{})
 	sources := []*cluster.Service{own}
 	for _, d := range restriction.Added(old, &cluster.Service{Service: swarm.Service{Spec: *spec}}) {
 		from := cmp.Or(domain.Owners(snap, "")[domain.Route(d)], lastOwner(snap, stack, d))

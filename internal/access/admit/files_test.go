@@ -6,7 +6,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -14,7 +13,7 @@ import (
 func siteFromFile(stack, name, allowlist string) *cluster.Service {
 	svc := &cluster.Service{}
 	svc.ID, svc.Spec.Name = stack+"_"+name, stack+"_"+name
-	svc.Spec.Labels = labels{stacklabel.Key: stack, cluster.LabelDomain: "shop.test:80"}
+	svc.Spec.Labels = labels{cluster.LabelStack: stack, cluster.LabelDomain: "shop.test:80"}
 	svc.Spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: stack + "_default"}}
 	if allowlist != "" {
 		svc.Spec.Labels[settings.DomainAllow.Label] = allowlist

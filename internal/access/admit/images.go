@@ -12,7 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/access/grants"
-	"github.com/miniswarm/miniswarm/internal/image/imagename"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
@@ -53,8 +53,8 @@ func HasImage(snap *cluster.Snapshot, grant *cluster.Grant, img *cluster.Image) 
 // SameRepository reports whether two images differ at most in tag and digest. Stored registry credentials apply only
 // within one repository: otherwise the key could send them to a registry of its own, or read other private images.
 func SameRepository(a, b string) bool {
-	repository := imagename.Repository(a)
-	return repository != "" && repository == imagename.Repository(b)
+	repository := imageref.Repository(a)
+	return repository != "" && repository == imageref.Repository(b)
 }
 
 // checkRegistryImage replaces registry credentials that were given for another repository by those that the stack has

@@ -17,7 +17,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
@@ -136,7 +135,7 @@ func anyMount(mount.Mount) bool { return true }
 
 // declaredBy returns the stack whose file declares a mount's volume as its own. It is "" for an external volume.
 func declaredBy(m mount.Mount) string {
-	return cmp.Or(m.VolumeOptions, &mount.VolumeOptions{}).Labels[stacklabel.Key]
+	return cmp.Or(m.VolumeOptions, &mount.VolumeOptions{}).Labels[cluster.LabelStack]
 }
 
 // ownsVolume allows a volume that is recorded for the stack, one that an administrator has deployed as the stack's own,

@@ -10,7 +10,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 const source = "Mounts[0].Source"
@@ -29,7 +28,7 @@ func volumeWith(name string, o mount.VolumeOptions) edit {
 
 // declared mounts a volume that a stack's file declares as its own.
 func declared(stack, name string) edit {
-	return volumeWith(name, mount.VolumeOptions{Labels: labels{stacklabel.Key: stack}})
+	return volumeWith(name, mount.VolumeOptions{Labels: labels{cluster.LabelStack: stack}})
 }
 
 func TestWhatAKeyMayMount(t *testing.T) {

@@ -11,13 +11,12 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/access/grants"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 )
 
 // This file enforces stack ownership: a deploy key may change only the objects of its own stacks.
 
-const stackField = "Labels[" + stacklabel.Key + "]"
+const stackField = "Labels[" + cluster.LabelStack + "]"
 
 func annotations(o cluster.Object) swarm.Annotations {
 	switch o := o.(type) {
@@ -36,7 +35,7 @@ func StackOf(o cluster.Object) string {
 	if r, ok := o.(*cluster.Release); ok {
 		return r.Stack
 	}
-	return annotations(o).Labels[stacklabel.Key]
+	return annotations(o).Labels[cluster.LabelStack]
 }
 
 // Owns refuses an object that is not in one of the key's stacks.
@@ -142,7 +141,7 @@ func (az *authorizer) stackHasUsed(stack string, meets func(*swarm.ServiceSpec) 
 	for svc := range az.snap.Services() {
 		before := svc.PreviousSpec
 		if StackOf(svc) == stack &&
-			(meets(&svc.Spec) || before != nil && before.Labels[stacklabel.Key] == stack && meets(before)) {
+			(meets(&svc.Spec) || before != nil && before.Labels[cluster.LabelStack] == stack && meets(before)) {
 			return true
 		}
 	}
@@ -172,5 +171,5 @@ func foreign(stack, field string, k cluster.Kind, name string, o cluster.Object)
 		return nil
 	}
 	return &denial{field, fmt.Sprintf("%s %s is not part of stack %s", k, name, stack),
-		fmt.Sprintf("an administrator can create it with the label %s=%s, or deploy the service", stacklabel.Key, stack)}
+		fmt.Sprintf("an administrator can create it with the label %s=%s, or deploy the service", cluster.LabelStack, stack)}
 }

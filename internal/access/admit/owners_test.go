@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 func TestAKeyChangesOnlyItsStacks(t *testing.T) {
@@ -29,7 +28,7 @@ func TestAKeyChangesOnlyItsStacks(t *testing.T) {
 func TestWhichNamesAKeyMayTake(t *testing.T) {
 	plain := service("web", inStack("shop"))
 	plainSecret := func(id string) *cluster.Secret {
-		return with(secret("token"), func(s *cluster.Secret) { s.ID, s.Spec.Labels[stacklabel.Key] = id, "shop" })
+		return with(secret("token"), func(s *cluster.Secret) { s.ID, s.Spec.Labels[cluster.LabelStack] = id, "shop" })
 	}
 	renamed := func(name string) *cluster.Service { return web(func(s *cluster.Service) { s.Spec.Name = name }) }
 	writes{

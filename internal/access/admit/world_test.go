@@ -10,7 +10,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 type (
@@ -67,7 +66,7 @@ func manager(id string) *cluster.Node {
 func named(name string) swarm.Annotations {
 	a := swarm.Annotations{Name: name, Labels: labels{}}
 	if stack, _, ok := strings.Cut(name, "_"); ok {
-		a.Labels[stacklabel.Key] = stack
+		a.Labels[cluster.LabelStack] = stack
 	}
 	return a
 }
@@ -126,7 +125,7 @@ func replicas(n uint64) edit {
 }
 
 func label(key, value string) edit { return func(s *cluster.Service) { s.Spec.Labels[key] = value } }
-func inStack(stack string) edit    { return label(stacklabel.Key, stack) }
+func inStack(stack string) edit    { return label(cluster.LabelStack, stack) }
 func serves(domains string) edit   { return label(cluster.LabelDomain, domains) }
 func allows(ranges string) edit    { return label(cluster.LabelDomainAllow, ranges) }
 func password(name string) edit    { return label(cluster.LabelDomainPassword, name) }

@@ -9,8 +9,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 const (
@@ -25,8 +24,8 @@ const (
 type Log struct {
 	state  func() *cluster.Snapshot
 	store  func(context.Context, []*cluster.AccessEntry) error
-	urgent wakeup.Signal
-	added  wakeup.Signal
+	urgent pacing.Signal
+	added  pacing.Signal
 
 	sending sync.Mutex
 	unsent  []*cluster.AccessEntry // guarded by sending; the leader may have them already, so they do not change
@@ -38,7 +37,7 @@ type Log struct {
 // New returns a Log. state returns this manager's own copy of the cluster, nil on other nodes. store has the leader
 // [Append] lines.
 func New(state func() *cluster.Snapshot, store func(context.Context, []*cluster.AccessEntry) error) *Log {
-	return &Log{state: state, store: store, urgent: wakeup.New(), added: wakeup.New()}
+	return &Log{state: state, store: store, urgent: pacing.NewSignal(), added: pacing.NewSignal()}
 }
 
 // add queues a line, or counts it with an equal one that waits.
@@ -97,7 +96,7 @@ func (l *Log) send(ctx context.Context) error {
 
 // Run stores lines until ctx ends.
 func (l *Log) Run(ctx context.Context, logger *slog.Logger) {
-	var failure logthrottle.Failure
+	var failure pacing.Failure
 	for {
 		select {
 		case <-ctx.Done():

@@ -12,7 +12,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/admit"
 	"github.com/miniswarm/miniswarm/internal/access/grants"
 	"github.com/miniswarm/miniswarm/internal/access/mask"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 // Hidden stands in the place of a value that a grant may not see.
@@ -141,7 +140,7 @@ func showTraefiks(shown, all map[string]string) {
 func HideValues(labels map[string]string) map[string]string {
 	out := map[string]string{}
 	for key, value := range labels {
-		if out[key] = value; key != stacklabel.Key {
+		if out[key] = value; key != cluster.LabelStack {
 			out[key] = hide(value)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 )
 
 // This file formats the result of a dry run as the text that the CLI prints.
@@ -66,7 +66,7 @@ func (p *ServicePlan) writeText(b *strings.Builder) {
 	}
 	fmt.Fprintf(b, "\nservice %s %s", p.Name, actions[p.Action])
 	if p.Keep > 0 {
-		fmt.Fprintf(b, "; %s unchanged", plural.Count(p.Keep, "task"))
+		fmt.Fprintf(b, "; %s unchanged", humanize.Count(p.Keep, "task"))
 	}
 	b.WriteByte('\n')
 	for _, c := range p.Changes {
@@ -86,9 +86,9 @@ func (p *ServicePlan) writeText(b *strings.Builder) {
 		}
 	}
 	if p.WaitsFor != "" {
-		fmt.Fprintf(b, "  %s would have to wait: %s\n", plural.Count(p.Waiting, "task"), p.WaitsFor)
+		fmt.Fprintf(b, "  %s would have to wait: %s\n", humanize.Count(p.Waiting, "task"), p.WaitsFor)
 	} else if p.Waiting > 0 {
-		fmt.Fprintf(b, "  %s would have to wait, because no node can run more:\n", plural.Count(p.Waiting, "task"))
+		fmt.Fprintf(b, "  %s would have to wait, because no node can run more:\n", humanize.Count(p.Waiting, "task"))
 		for _, why := range p.Lacking {
 			fmt.Fprintf(b, "    not on %s\n", why)
 		}

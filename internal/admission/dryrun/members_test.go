@@ -8,7 +8,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 func TestMembersAreShownInOrder(t *testing.T) {
@@ -18,7 +17,7 @@ func TestMembersAreShownInOrder(t *testing.T) {
 		for _, name := range []string{"m1", "m2", "m3"} {
 			s := Service{Spec: withData(named(name))}
 			c := s.Spec.TaskTemplate.ContainerSpec
-			s.Spec.Labels, c.Image, c.Mounts[0].Source = map[string]string{stacklabel.Key: "app"}, image, name
+			s.Spec.Labels, c.Image, c.Mounts[0].Source = map[string]string{cluster.LabelStack: "app"}, image, name
 			if old := w.Snapshot().ServiceNamed(name); old != nil {
 				s.ID = old.ID
 			}

@@ -7,7 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -58,7 +58,7 @@ func (s *Simulation) RunNodes(more func() bool) NodesResponse {
 	was, _ := countManagers(s.before)
 	if all, ready := countManagers(result.Snapshot); all != was {
 		fmt.Fprintf(&b, "The cluster would have %s (%d ready) and would tolerate %s.\n",
-			plural.Count(all, "manager"), ready, plural.Count(max(0, ready-all/2-1), "manager failure"))
+			humanize.Count(all, "manager"), ready, humanize.Count(max(0, ready-all/2-1), "manager failure"))
 	}
 	moves := simulate.Moves(s.before, result.Snapshot)
 	fmt.Fprintf(&b, "\n%s\n", simulate.Summarize(moves))

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -23,7 +23,7 @@ func serviceNotes(snap *cluster.Snapshot, old, svc *cluster.Service, others []st
 		had = old.Spec.TaskTemplate.ContainerSpec
 		others = slices.Concat(others, specs.HostModeWarnings(old, svc.Spec))
 		if svc.HasCanary() {
-			others = append(others, "only a canary of "+plural.Count(len(svc.CanarySlots), "replica")+
+			others = append(others, "only a canary of "+humanize.Count(len(svc.CanarySlots), "replica")+
 				" would have the new version")
 		} else if old.HasCanary() {
 			others = append(others, "its canary would end")

@@ -17,7 +17,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 	"github.com/miniswarm/miniswarm/internal/job/jobs"
@@ -497,7 +496,7 @@ func (s *Simulation) describe(plan *ServicePlan, t *cluster.Task) Task {
 		ID:     t.ID,
 		Name:   plan.Name + "." + t.SlotName(),
 		NodeID: t.NodeID,
-		Node:   nodename.In(s.before, t.NodeID),
+		Node:   s.before.NodeName(t.NodeID),
 		slot:   t.Slot,
 	}
 	if t.Status.ContainerStatus != nil {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -209,7 +208,7 @@ func TestReadersRunWhereverTheDataSetIs(t *testing.T) {
 		w.deploy(reads, tc.mode)
 		var nodes []string
 		for task := range w.Snapshot().TasksOfService(w.Snapshot().ServiceNamed("reader").ID) {
-			nodes = append(nodes, nodename.In(w.Snapshot(), task.NodeID))
+			nodes = append(nodes, w.Snapshot().NodeName(task.NodeID))
 		}
 		if slices.Sort(nodes); strings.Join(slices.Compact(nodes), " ") != tc.want {
 			t.Errorf("%s: the readers are on %v, want %s", name, nodes, tc.want)

@@ -10,8 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/job/jobs"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -25,7 +24,7 @@ import (
 func (e *Explainer) compactText(svc *cluster.Service, s *Service) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "service %s (%s): %s\n", svc.Spec.Name, specs.ModeName(svc.Spec.Mode),
-		plural.Count(len(s.Tasks)+s.Omitted, "task"))
+		humanize.Count(len(s.Tasks)+s.Omitted, "task"))
 	e.writeJob(&b, svc)
 	writeUpdate(&b, svc)
 	writeEnded(&b, e.snap, svc)
@@ -102,10 +101,10 @@ func writeOmitted(b *strings.Builder, s *Service) {
 	case s.Omitted == 0:
 	case len(s.Tasks) == MaxTasks:
 		fmt.Fprintf(b, "%s not shown, because --tasks shows at most %d\n",
-			plural.Count(s.Omitted, "more task"), MaxTasks)
+			humanize.Count(s.Omitted, "more task"), MaxTasks)
 		b.WriteString("Find a task with 'miniswarm service ps', then run 'miniswarm task explain' for it.\n")
 	default:
-		fmt.Fprintf(b, "%s not shown; use --tasks to show more\n", plural.Count(s.Omitted, "more task"))
+		fmt.Fprintf(b, "%s not shown; use --tasks to show more\n", humanize.Count(s.Omitted, "more task"))
 	}
 }
 
@@ -145,7 +144,7 @@ func writeUnsuitable(b *strings.Builder, d *scheduler.Decision, indent string) {
 		}
 	}
 	if n > maxUnsuitable {
-		fmt.Fprintf(b, "%snot on %s; use --verbose to show all\n", indent, plural.Count(n-maxUnsuitable, "more node"))
+		fmt.Fprintf(b, "%snot on %s; use --verbose to show all\n", indent, humanize.Count(n-maxUnsuitable, "more node"))
 	}
 }
 
@@ -241,7 +240,7 @@ func (e *Explainer) taskText(t *cluster.Task, shown *Task) string {
 
 // stateOnNode returns the task's state with its node, if it has one: "running on vm1".
 func (e *Explainer) stateOnNode(t *cluster.Task) string {
-	node := nodename.In(e.snap, t.NodeID)
+	node := e.snap.NodeName(t.NodeID)
 	switch {
 	case t.NodeID == "":
 		return string(t.Status.State)
@@ -291,9 +290,9 @@ func (e *Explainer) writeRecorded(b *strings.Builder, t *cluster.Task, ds []orch
 func (e *Explainer) decisionText(d *orchestrator.Decision, t *cluster.Task) string {
 	if d.Kind == orchestrator.Place && d.Placement != nil {
 		if why := Choice(d.Placement, t.NodeID, t.Spec.Placement); why != "" {
-			return fmt.Sprintf("scheduled on %s: %s", nodename.In(e.snap, t.NodeID), besideOldTask(e.snap, t, why))
+			return fmt.Sprintf("scheduled on %s: %s", e.snap.NodeName(t.NodeID), besideOldTask(e.snap, t, why))
 		}
-		return fmt.Sprintf("scheduled on %s: %s", nodename.In(e.snap, t.NodeID), d.Reason)
+		return fmt.Sprintf("scheduled on %s: %s", e.snap.NodeName(t.NodeID), d.Reason)
 	}
 	return fmt.Sprintf("%s: %s", cmp.Or(kindWords[d.Kind], string(d.Kind)), d.Reason)
 }
@@ -358,7 +357,7 @@ func (e *Explainer) writeJob(b *strings.Builder, svc *cluster.Service) {
 	if total != nil {
 		fmt.Fprintf(b, "%d of %d completed", completed, *total.TotalCompletions)
 	} else {
-		fmt.Fprintf(b, "completed on %s", plural.Count(completed, "node"))
+		fmt.Fprintf(b, "completed on %s", humanize.Count(completed, "node"))
 	}
 	if len(failed) > 0 {
 		fmt.Fprintf(b, ", %d failed", len(failed))

@@ -9,8 +9,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/job/jobs"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -33,7 +32,7 @@ func (e *Explainer) replacement(t *cluster.Task, recorded []orchestrator.Decisio
 	if old == nil || old.NodeID == "" || old.NodeID == t.NodeID {
 		return ""
 	}
-	text := "replaces a task on " + nodename.In(e.snap, old.NodeID)
+	text := "replaces a task on " + e.snap.NodeName(old.NodeID)
 	switch n := e.snap.Node(old.NodeID); {
 	case n == nil:
 		return text + ", a node that was removed"
@@ -71,8 +70,8 @@ func (e *Explainer) earlierFailures(t *cluster.Task) string {
 	if n == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s failed before, the last one on %s %s: %s", plural.Count(n, "task"),
-		nodename.In(e.snap, latest.NodeID), e.ago(latest.Status.Timestamp), failureText(latest))
+	return fmt.Sprintf("%s failed before, the last one on %s %s: %s", humanize.Count(n, "task"),
+		e.snap.NodeName(latest.NodeID), e.ago(latest.Status.Timestamp), failureText(latest))
 }
 
 func failureText(t *cluster.Task) string {

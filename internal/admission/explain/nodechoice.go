@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -54,7 +54,7 @@ func choice(d *scheduler.Decision, nodeID string, p *swarm.Placement, has string
 		return "to fill the fullest node that " + has + " room"
 	case d.WinnerNodes > 1:
 		return fmt.Sprintf("to spread %s evenly over %s",
-			plural.Count(d.Placed, "new task"), plural.Count(d.WinnerNodes, "node"))
+			humanize.Count(d.Placed, "new task"), humanize.Count(d.WinnerNodes, "node"))
 	}
 	chosen := d.Winners[i]
 	fewer := func(c scheduler.Choice) bool { return c.ServiceTasks < chosen.ServiceTasks }

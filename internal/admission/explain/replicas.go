@@ -8,8 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -20,7 +19,7 @@ import (
 func writeEnded(b *strings.Builder, snap *cluster.Snapshot, svc *cluster.Service) {
 	ended := orchestrator.EndedReplicas(snap, svc)
 	if n := len(ended.Done); n > 0 {
-		fmt.Fprintf(b, "%s completed; the next run is when the service changes.\n", plural.Count(n, "task"))
+		fmt.Fprintf(b, "%s completed; the next run is when the service changes.\n", humanize.Count(n, "task"))
 	}
 	for i, t := range ended.GivenUp {
 		if i == DefaultTasks {
@@ -53,7 +52,7 @@ func handoverRole(snap *cluster.Snapshot, t *cluster.Task) string {
 		case other.ID == t.ID || other.ServiceID != t.ServiceID || !isCurrent(other):
 		case t.Replaces == other.ID, other.Replaces != t.ID && t.CreatedAt.After(other.CreatedAt):
 			return "the new task: " + awaited(t) + "; until then the old one on " +
-				nodename.In(snap, other.NodeID) + " stays"
+				snap.NodeName(other.NodeID) + " stays"
 		default:
 			return "the old task: it stops when the new one can take over"
 		}

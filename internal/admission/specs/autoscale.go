@@ -8,7 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -66,7 +66,7 @@ func ScaledOtherwise(requested int, stored swarm.ServiceSpec) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s has %s, not %d: autoscaling sets their number, from %d to %d; "+
-		"'--autoscale off' disables it", stored.Name, plural.Count(has, "replica"), requested, p.Min, p.Max)}
+		"'--autoscale off' disables it", stored.Name, humanize.Count(has, "replica"), requested, p.Min, p.Max)}
 }
 
 // AutoscaleNotes says in a dry run what autoscaling does with a service.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/job/jobs"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
@@ -89,7 +89,7 @@ func checkKeepsCanary(svc, old *cluster.Service) error {
 	case !sameTasks(old.Spec, svc.Spec), settings.RoutingDiffers(old.Spec.Labels, svc.Spec.Labels):
 		what = "this update would change its version, which takes --canary"
 	case settings.Replicas(&svc.Spec) <= n && !outcome.IsStopped(&svc.Spec):
-		what = "needs more than " + plural.Count(n, "replica") + " for that"
+		what = "needs more than " + humanize.Count(n, "replica") + " for that"
 	default:
 		return nil
 	}
@@ -107,7 +107,7 @@ func whyIndivisible(snap *cluster.Snapshot, svc, stable *cluster.Service, n int)
 	case svc.Spec.Mode.Replicated == nil:
 		return "it is a global service"
 	case replicas <= n:
-		return "it has " + plural.Count(replicas, "replica") + ", so none would keep the current version; scale it up first"
+		return "it has " + humanize.Count(replicas, "replica") + ", so none would keep the current version; scale it up first"
 	case !sameAddresses(stable.Spec, svc.Spec):
 		return "its ports, domains or networks change, and all replicas share those; release that change on its own"
 	case orchestrator.BindingVolume(stable) != orchestrator.BindingVolume(svc):

@@ -6,7 +6,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/network/bridgeoptions"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 )
 
 // This file validates network isolation: the network none, and bridge options that overlay networks cannot enforce.
@@ -37,7 +37,7 @@ func isNone(snap *cluster.Snapshot, ref string) bool {
 // refuseBridgeOptions refuses an overlay network with an option that would confine the containers of a bridge.
 func refuseBridgeOptions(spec swarm.NetworkSpec) error {
 	d := spec.DriverConfiguration
-	if name, advice := bridgeoptions.Confining(d.Options); name != "" && d.Name == DriverOverlay {
+	if name, advice := nodenetwork.ConfiningOption(d.Options); name != "" && d.Name == DriverOverlay {
 		return httpapi.InvalidArgumentf("network %s: overlay networks do not have the option %s, "+
 			"and containers would be less confined than written: %s", spec.Name, name, advice)
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // validateEncryption refuses an encrypted network that would not work.
@@ -26,7 +25,7 @@ func validateEncryption(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 	var old []string
 	for n := range snap.Nodes() {
 		if (spec.Ingress || n.Spec.Role == swarm.NodeRoleManager) && n.WireGuard().Unsupported {
-			old = append(old, nodename.Of(n))
+			old = append(old, n.Name())
 		}
 	}
 	if len(old) > 0 {

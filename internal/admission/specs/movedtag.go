@@ -3,7 +3,7 @@ package specs
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/internal/image/imagepin"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 )
 
 // This file detects that replicas are replaced because an image's tag now points to another digest.
@@ -17,8 +17,8 @@ func MovedTag(old, spec swarm.ServiceSpec) string {
 	tag := spec.Labels[labelStackImage]
 	written := swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: tag}}
 	if spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil || tag != old.Labels[labelStackImage] ||
-		!imagepin.SameTag(written, old.TaskTemplate) || !imagepin.SameTag(written, spec.TaskTemplate) ||
-		imagepin.SameDigest(spec.TaskTemplate, old.TaskTemplate) || !SameMeaning(otherCauses(old), otherCauses(spec)) {
+		!imageref.SameTag(written, old.TaskTemplate) || !imageref.SameTag(written, spec.TaskTemplate) ||
+		imageref.SameDigest(spec.TaskTemplate, old.TaskTemplate) || !SameMeaning(otherCauses(old), otherCauses(spec)) {
 		return ""
 	}
 	return tag

@@ -5,7 +5,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 )
 
@@ -44,10 +43,10 @@ func checkOpenFiles(snap *cluster.Snapshot, spec *swarm.ServiceSpec, current *cl
 	switch {
 	case after.ports > max(before.ports, limit.Ports()):
 		return httpapi.FailedPreconditionf("too many published ports: "+excess,
-			spec.Name, after.ports, nodename.Of(node), limit.Ports(), limit)
+			spec.Name, after.ports, node.Name(), limit.Ports(), limit)
 	case len(after.networks) > max(len(before.networks), limit.Networks()):
 		return httpapi.FailedPreconditionf("too many networks: "+excess,
-			spec.Name, len(after.networks), nodename.Of(node), limit.Networks(), limit)
+			spec.Name, len(after.networks), node.Name(), limit.Networks(), limit)
 	}
 	return nil
 }

@@ -7,14 +7,13 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 // withOtherStackAdvice changes the hint of a "domain in use" or "port in use" error if holder, the service that has the
 // domain or port, belongs to another stack. The default hint says to remove it from holder. But the usual cause is a
 // wrong stack name, and following that hint would take the other stack offline.
 func withOtherStackAdvice(refusal error, spec swarm.ServiceSpec, holder *cluster.Service) error {
-	own, other := spec.Labels[stacklabel.Key], holder.Spec.Labels[stacklabel.Key]
+	own, other := spec.Labels[cluster.LabelStack], holder.Spec.Labels[cluster.LabelStack]
 	if other == "" || other == own {
 		return refusal
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
@@ -23,8 +22,8 @@ func ShareDomain(a, b *swarm.ServiceSpec) bool {
 
 // MayRename reports whether an update from old to spec may change the service's name.
 func MayRename(old, spec *swarm.ServiceSpec) bool {
-	stack := old.Labels[stacklabel.Key]
-	sameStack := stack != "" && stack == spec.Labels[stacklabel.Key]
+	stack := old.Labels[cluster.LabelStack]
+	sameStack := stack != "" && stack == spec.Labels[cluster.LabelStack]
 	return sameStack && ModeName(old.Mode) == ModeName(spec.Mode) && ShareDomain(old, spec)
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/job/jobs"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
@@ -192,7 +191,7 @@ func ResumesWithNewVersion(snap *cluster.Snapshot, old *cluster.Service, next sw
 
 // keepsSwarmSemantics reports whether a service has neither a domain nor a release.
 func keepsSwarmSemantics(snap *cluster.Snapshot, spec swarm.ServiceSpec) bool {
-	return !cluster.HasDomain(spec.Labels) && outcome.NewestRelease(snap, spec.Labels[stacklabel.Key]).ID == ""
+	return !cluster.HasDomain(spec.Labels) && outcome.NewestRelease(snap, spec.Labels[cluster.LabelStack]).ID == ""
 }
 
 // changedWhileStopped reports whether a service has a new version, but has had no replica to check it.

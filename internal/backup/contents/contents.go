@@ -15,8 +15,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
@@ -119,7 +117,7 @@ func Of(snap *cluster.Snapshot, facts Facts, excluded ...string) Plan {
 	}
 	for n := range snap.Nodes() {
 		if len(n.Volumes()) >= cluster.MaxNodeVolumes {
-			p.Missing = append(p.Missing, archive.Omission{What: "further volumes on " + nodename.Of(n), Why: fmt.Sprintf(
+			p.Missing = append(p.Missing, archive.Omission{What: "further volumes on " + n.Name(), Why: fmt.Sprintf(
 				"a node reports only %d; remove those that you no longer need", cluster.MaxNodeVolumes)})
 		}
 	}
@@ -159,7 +157,7 @@ func containerServices(snap *cluster.Snapshot) []*cluster.Service {
 
 // decide reports whether a volume is to be saved, or records why not.
 func (p *Plan) decide(snap *cluster.Snapshot, place volumeplace.Place) (_ archive.Volume, isSaved bool) {
-	v := archive.Volume{Name: place.Volume, NodeID: place.Node, Node: nodename.In(snap, place.Node)}
+	v := archive.Volume{Name: place.Volume, NodeID: place.Node, Node: snap.NodeName(place.Node)}
 	n, users := snap.Node(v.NodeID), p.uses[v.Name]
 	down := n != nil && n.Status.State == swarm.NodeStateDown
 	old, hint := volumeplace.UnrestoredOn(snap, place)
@@ -451,7 +449,7 @@ func (u use) exclusion() string {
 
 // matches accepts the path in the container or on the host, the volume's name, and its name in the Compose file.
 func (u use) matches(text string) bool {
-	inStack := u.service.Spec.Labels[stacklabel.Key] + "_" + text
+	inStack := u.service.Spec.Labels[cluster.LabelStack] + "_" + text
 	isPath := slices.Contains([]string{path.Clean(u.mount.Target), u.host.Path, device(u.mount)}, path.Clean(text))
 	return isPath || text == u.mount.Source || inStack == u.mount.Source
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -30,7 +29,7 @@ func node(id string, volumes ...string) *cluster.Node {
 func service(name, exclude string, mounts ...mount.Mount) *cluster.Service {
 	s := &cluster.Service{}
 	s.ID, s.Spec.Name = name, name
-	s.Spec.Labels = map[string]string{settings.BackupExclude.Label: exclude, stacklabel.Key: "shop"}
+	s.Spec.Labels = map[string]string{settings.BackupExclude.Label: exclude, cluster.LabelStack: "shop"}
 	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "app:1@sha256:00", Mounts: mounts}
 	return s
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
@@ -116,7 +115,7 @@ func TestReplicaVolumesInAPlan(t *testing.T) {
 	} {
 		s := service("s", c.exclude, file)
 		s.Spec.Mode.Replicated = &swarm.ReplicatedService{}
-		s.Spec.Labels[stacklabel.Key] = cmp.Or(c.stack, "shop")
+		s.Spec.Labels[cluster.LabelStack] = cmp.Or(c.stack, "shop")
 		all := objects{s}
 		for i, id := range []string{"a", "b"} {
 			task := running(s, id)

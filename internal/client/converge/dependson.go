@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
@@ -57,7 +57,7 @@ func awaitsRetry(svc swarm.Service, t swarm.Task) bool {
 	if !outcome.IsUpdating(svc) || svc.UpdateStatus.StartedAt == nil {
 		return false
 	}
-	isOlder := t.CreatedAt.Before(*svc.UpdateStatus.StartedAt) || tasktime.SetBackSince(t.Meta, svc.Meta)
+	isOlder := t.CreatedAt.Before(*svc.UpdateStatus.StartedAt) || wallclock.SetBackSince(t.Meta, svc.Meta)
 	return isOlder || statuscode.CauseOf(asStored(t)) == cluster.CausePullFailed
 }
 

@@ -19,10 +19,10 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 	"github.com/miniswarm/miniswarm/internal/testkit/pipenet"
@@ -323,7 +323,7 @@ func TestServicesAreAwaitedSideBySide(t *testing.T) {
 		err := r.Wait(t.Context())
 		r.Close()
 		took := time.Since(d.began)
-		if err != nil || took != tasktime.DefaultMonitor+8*rolloutInterval || d.lists != 1+int(took/rolloutInterval) ||
+		if err != nil || took != cluster.DefaultMonitor+8*rolloutInterval || d.lists != 1+int(took/rolloutInterval) ||
 			strings.Count(out.String(), "\n") != 8 {
 			t.Errorf("%v after %s and %d lists:\n%s", err, took, d.lists, out)
 		}

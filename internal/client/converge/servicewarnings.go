@@ -10,7 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
@@ -54,7 +54,7 @@ func (w Waiter) printWarnings(id string, response api.WarningsResponse, quiet bo
 }
 
 func (w Waiter) warningLine(id string, warning api.ServiceWarning) string {
-	nodes := plural.FirstFew(warning.Nodes, maxReasons)
+	nodes := humanize.FirstFew(warning.Nodes, maxReasons)
 	return screen.WithoutControls(fmt.Sprintf("Warning: service %s on %s: %s", w.ServiceName(id), nodes, warning.Message))
 }
 

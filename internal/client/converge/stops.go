@@ -9,11 +9,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
@@ -28,7 +27,7 @@ const (
 	// stopWait is how long a command waits for a stop whose limit is longer than any default, and so may be hours.
 	stopWait = 15 * time.Second
 	// longestStopWait is enough for the default limits: first that of the requests, then that of the process.
-	longestStopWait = domain.FinishLimit + tasktime.DefaultGrace + stopWait
+	longestStopWait = domain.FinishLimit + cluster.DefaultGrace + stopWait
 )
 
 // stop is a replica that has been told to stop, and still runs.
@@ -117,7 +116,7 @@ func (w *Waiter) isRecent(ctx context.Context, t swarm.Task) bool {
 // cutWarning names the setting where the service was defined.
 func cutWarning(svc swarm.Service, t swarm.Task) string {
 	setting := "--stop-grace-period"
-	if svc.Spec.Labels[stacklabel.Key] != "" {
+	if svc.Spec.Labels[cluster.LabelStack] != "" {
 		setting = "stop_grace_period in its Compose file"
 	}
 	return fmt.Sprintf("Warning: a replica of %s was %s. To give later ones more time, set %s to more than %s.",

@@ -8,7 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
@@ -32,7 +32,7 @@ func stopping(labels map[string]string, message string, takes time.Duration, end
 
 func TestAStopIsProgressAndACutIsAWarning(t *testing.T) {
 	const s = time.Second
-	site, stack := map[string]string{"miniswarm.domain": "a.test"}, map[string]string{stacklabel.Key: "shop"}
+	site, stack := map[string]string{"miniswarm.domain": "a.test"}, map[string]string{cluster.LabelStack: "shop"}
 	killed, exits := statuscode.Killed.Text(10*s), statuscode.Stopping.Text
 	cut := killed + " " + statuscode.HandlerCut.Text()
 	for name, c := range map[string]struct {

@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/job/jobs"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
@@ -41,7 +41,7 @@ func (n CanarySize) Type() string { return "uint" }
 func (n CanarySize) String() string { return strconv.Itoa(int(n)) }
 
 // Text returns the size with its unit.
-func (n CanarySize) Text() string { return plural.Count(int(n), "replica") }
+func (n CanarySize) Text() string { return humanize.Count(int(n), "replica") }
 
 // Announce returns a context whose updates and dry runs ask for the canary. A leader that knows none would update all
 // replicas, so that is an error.

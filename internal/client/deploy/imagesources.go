@@ -17,8 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/client/imagebuild"
-	"github.com/miniswarm/miniswarm/internal/image/imagename"
-	"github.com/miniswarm/miniswarm/internal/image/imagepin"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -70,7 +69,7 @@ func (s *imageSources) find(ctx context.Context, service, written, buildContext 
 		return "because the cluster cannot keep images (" + s.d.env.Describe(s.refusal) + ")"
 	case isAbsent(buildContext):
 		return "because the directory " + shownPath(buildContext) + " does not exist"
-	case imagepin.HasDigest(old.Spec.TaskTemplate) && imagename.Repository(had) == imagename.Repository(written):
+	case imageref.HasDigest(old.Spec.TaskTemplate) && imageref.Repository(had) == imageref.Repository(written):
 		// The registry has worked. It may be down, or need the credentials that the service has stored.
 		query := url.Values{"image": {written}}
 		if missing, _ := checkImage(ctx, s.d.env.Client(), query, s.d.login(written)); missing == nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/image/imagename"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
@@ -63,7 +63,7 @@ func findSigns(deployed map[string]swarm.Service, specs []swarm.ServiceSpec) (s 
 }
 
 // imageName returns "postgres" for any tag of any registry's postgres.
-func imageName(ref string) string { return path.Base(imagename.Repository(ref)) }
+func imageName(ref string) string { return path.Base(imageref.Repository(ref)) }
 
 // checkProject names the signs of another project. It refuses if data is at stake and a second sign agrees.
 func (p *planner) checkProject() {

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/image/imagepin"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 )
 
@@ -113,7 +113,7 @@ func (f *facts) planService(step deployStep) deployStep {
 		task := &step.spec.TaskTemplate
 		task.ContainerSpec = new(*task.ContainerSpec)
 		task.ContainerSpec.Image = imageOf(step.old) // with its digest
-		imagepin.KeepPlatforms(task, step.old.Spec.TaskTemplate)
+		imageref.KeepPlatforms(task, step.old.Spec.TaskTemplate)
 	}
 	return step
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/client/imagebuild"
 	"github.com/miniswarm/miniswarm/internal/image/imagepush"
@@ -89,7 +89,7 @@ func (d *deployment) placeFiles(ctx context.Context) error {
 // announceLarge names a large source before it is read, so that the user can interrupt a mistake.
 func (d *deployment) announceLarge(files *projectfiles.Plan, source string) {
 	if name, size := files.MeasureLarge(source); name != "" && !d.Quiet {
-		d.show(plan{outcomes: []string{"Reading " + name + " (" + bytesize.Text(size) + ")"}})
+		d.show(plan{outcomes: []string{"Reading " + name + " (" + humanize.Bytes(size) + ")"}})
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/client/imagebuild"
-	"github.com/miniswarm/miniswarm/internal/image/imagepin"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
@@ -29,7 +29,7 @@ func (f *facts) keepsImage(spec swarm.ServiceSpec) bool {
 		return true
 	}
 	sameName := spec.TaskTemplate.ContainerSpec.Image == old.Spec.Labels[compose.LabelImage]
-	return sameName && f.ResolveImage != "always" || imagepin.SameDigest(spec.TaskTemplate, old.Spec.TaskTemplate)
+	return sameName && f.ResolveImage != "always" || imageref.SameDigest(spec.TaskTemplate, old.Spec.TaskTemplate)
 }
 
 // keepsTag reports whether a service runs its tag from a registry, and its pull policy says not to resolve it again.

@@ -9,7 +9,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
@@ -22,7 +21,7 @@ func TestStoreNotes(t *testing.T) {
 	} {
 		specs := make([]swarm.ServiceSpec, 3)
 		for i, name := range []string{"db1", "db2", "db3"} {
-			specs[i].Name, specs[i].Labels = name, map[string]string{stacklabel.Key: "s", cluster.LabelStore: labels[i]}
+			specs[i].Name, specs[i].Labels = name, map[string]string{cluster.LabelStack: "s", cluster.LabelStore: labels[i]}
 			specs[i].TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
 				Image: "db", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: name, Target: "/data"}},
 			}

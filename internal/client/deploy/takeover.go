@@ -14,9 +14,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/base/localpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/image/registryerror"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
@@ -58,7 +58,7 @@ func (d *deployment) findCompose(ctx context.Context) (await func(context.Contex
 
 // projectDir returns the project's directory, written as on a node.
 func (f *facts) projectDir() string {
-	return path.Clean(localpath.ForNode(runtime.GOOS, f.stack.Dir()))
+	return path.Clean(pathname.ForNode(runtime.GOOS, f.stack.Dir()))
 }
 
 func (f *facts) takeoverFacts() takeover.Facts {
@@ -103,7 +103,7 @@ func (d *deployment) findUnavailableImages(ctx context.Context) {
 			continue
 		}
 		_, err := d.env.Client().DistributionInspect(ctx, image, d.login(image))
-		if registryerror.IsFinal(err) {
+		if imageref.IsFinal(err) {
 			d.unavailable = append(d.unavailable, image)
 		}
 	}

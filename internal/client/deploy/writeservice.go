@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/client/converge"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/image/imagepin"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
@@ -51,7 +51,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 			return done, adviseIfNameTaken(fmt.Errorf("failed to create service %s: %w", spec.Name, err), "service")
 		}
 		// As with Docker, a first deployment is silent about a missing digest: no other version of the image runs.
-		noDigest := func(warning string) bool { return warning == imagepin.NoDigestWarning(c.Image) }
+		noDigest := func(warning string) bool { return warning == imageref.NoDigestWarning(c.Image) }
 		d.printWriteWarnings(spec, slices.DeleteFunc(created.Warnings, noDigest))
 		done.ID, done.Headline, done.Done = created.ID, "Creating service "+spec.Name, "Created"
 		return done, nil

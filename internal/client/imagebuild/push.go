@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/image/imagepush"
@@ -57,7 +57,7 @@ func (p Pusher) Push(ctx context.Context, images, names []string) (api.CommitRes
 	to.Compress = strings.HasPrefix(p.Env.Host(), "ssh://")
 	pushed, err := imagepush.Push(ctx, imagepush.Docker{}, to, imagepush.Request{
 		Images: images, Names: names, Kept: p.Stored,
-		Reading: func(done, _ int64) { line.show("Reading %s: %s", names[0], bytesize.Text(done)) },
+		Reading: func(done, _ int64) { line.show("Reading %s: %s", names[0], humanize.Bytes(done)) },
 		Sending: func(done, total int64) { line.show("Pushing %s %s", names[0], bar(done, total)) },
 	})
 	line.clear()
@@ -68,7 +68,7 @@ func (p Pusher) Push(ctx context.Context, images, names []string) (api.CommitRes
 		fmt.Fprintf(p.Env.Out(), "The cluster already has %s (%s)\n", what, id)
 	} else if !p.Quiet {
 		fmt.Fprintf(p.Env.Out(), "Pushed %s (%s): %s of %s were new\n", what, id,
-			bytesize.Text(pushed.Sent), bytesize.Text(pushed.Image.Size))
+			humanize.Bytes(pushed.Sent), humanize.Bytes(pushed.Image.Size))
 	}
 	for _, note := range pushed.Notes {
 		fmt.Fprintln(p.Env.Err(), note)
@@ -126,5 +126,5 @@ func (s *statusLine) clear() {
 func bar(done, total int64) string {
 	const width = 20
 	full := strings.Repeat("=", int(min(done, total)*width/max(total, 1)))
-	return fmt.Sprintf("[%-*s] %s/%s", width, full, bytesize.Text(done), bytesize.Text(total))
+	return fmt.Sprintf("[%-*s] %s/%s", width, full, humanize.Bytes(done), humanize.Bytes(total))
 }

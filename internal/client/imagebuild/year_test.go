@@ -20,7 +20,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/image/imageclean"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
@@ -163,7 +162,7 @@ func (y *year) change(n int) {
 	for len(y.previews) >= openPreviews || len(y.previews) > 0 && y.random.IntN(4) == 0 {
 		i := y.random.IntN(len(y.previews))
 		for svc := range y.world.Snapshot().Services() {
-			if svc.Spec.Labels[stacklabel.Key] == y.previews[i] {
+			if svc.Spec.Labels[cluster.LabelStack] == y.previews[i] {
 				y.must(y.world.Commit(cluster.RemoveOf(svc)))
 			}
 		}
@@ -218,7 +217,7 @@ func (y *year) deploy(stack, web string) {
 
 func (y *year) writeService(stack, name, image string) {
 	spec := swarm.ServiceSpec{Mode: swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: new(uint64(2))}}}
-	spec.Name, spec.Labels = name, map[string]string{stacklabel.Key: stack}
+	spec.Name, spec.Labels = name, map[string]string{cluster.LabelStack: stack}
 	spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: image}
 	for old := range y.world.Snapshot().Services() {
 		if old.Spec.Name == name {

@@ -27,7 +27,6 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/jsonmessage"
 
-	"github.com/miniswarm/miniswarm/internal/base/enginedial"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/engine/healthcheck"
 )
@@ -74,7 +73,7 @@ func Open(host string) (*Adapter, error) {
 	if at.Scheme == "unix" {
 		protocol = "unix"
 	}
-	var dialer enginedial.Dialer
+	var dialer Dialer
 	transport := &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return dialer.DialContext(ctx, protocol, at.Host)

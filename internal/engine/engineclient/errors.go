@@ -11,8 +11,6 @@ import (
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/client"
-
-	"github.com/miniswarm/miniswarm/internal/base/enginedial"
 )
 
 // engineError is an error of the engine without the client's prefix.
@@ -38,8 +36,8 @@ func (a *Adapter) classify(ctx context.Context, err error) error {
 	}
 	e := &engineError{text: engineText(err), err: err}
 	switch {
-	case errors.Is(err, enginedial.ErrStopped):
-		e.kind, e.text = ErrUnavailable, enginedial.ErrStopped.Error()
+	case errors.Is(err, ErrStopped):
+		e.kind, e.text = ErrUnavailable, ErrStopped.Error()
 	case client.IsErrConnectionFailed(err), brokenConnection(err), refusesVersion(err):
 		e.kind = ErrUnavailable
 	case cerrdefs.IsNotFound(err), cerrdefs.IsConflict(err), cerrdefs.IsInvalidArgument(err),

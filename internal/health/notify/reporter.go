@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
@@ -52,7 +52,7 @@ type Reporter struct {
 	refusedAt   map[string]time.Time // the last failed post of each key that is still to be told
 	pauses      retry.Pauses
 	nextPost    time.Time // of those keys
-	failing     logthrottle.Failure
+	failing     pacing.Failure
 
 	mu      sync.Mutex
 	refused error // guarded by mu

@@ -7,8 +7,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
@@ -36,7 +35,7 @@ func DescribeBackup(b cluster.Backup, now time.Time) string {
 	}
 	host, _, _ := strings.Cut(b.Host, lacksSeparator)
 	text := fmt.Sprintf("%s, %s (%s with %s, saved by %s)", b.Taken.UTC().Format("2006-01-02 15:04 MST"),
-		age, bytesize.Text(b.Bytes), plural.Count(b.Volumes, "volume"), host)
+		age, humanize.Bytes(b.Bytes), humanize.Count(b.Volumes, "volume"), host)
 	if BackupLacks(b) != "" {
 		text += ", without some data"
 	}

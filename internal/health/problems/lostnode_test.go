@@ -11,7 +11,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 )
 
@@ -51,7 +50,7 @@ func TestAdviceForADeadNodeNamesItsVolumes(t *testing.T) {
 func TestANodeThatHasLeftIsNoFailure(t *testing.T) {
 	n := &cluster.Node{}
 	n.ID, n.Description.Hostname = "n", "vm2"
-	n.Status = swarm.NodeStatus{State: swarm.NodeStateDown, Message: nodeleft.Message}
+	n.Status = swarm.NodeStatus{State: swarm.NodeStateDown, Message: cluster.NodeLeftMessage}
 	want := Bad("nodes", "Run 'miniswarm node rm vm2'.", "vm2 has left the cluster")
 	if got := Nodes(snapshot(t, time.Now(), cluster.CreateOf(n)))[0]; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)

@@ -9,9 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -27,9 +25,9 @@ func NodeSubject(id string) string { return "node/" + id }
 // Reference returns the argument for a command about a node: its name, or its id if another node has the same name,
 // like a machine that left and joined again.
 func Reference(snap *cluster.Snapshot, n *cluster.Node) string {
-	name := nodename.Of(n)
+	name := n.Name()
 	for other := range snap.Nodes() {
-		if other.ID != n.ID && nodename.Of(other) == name {
+		if other.ID != n.ID && other.Name() == name {
 			return n.ID
 		}
 	}
@@ -53,7 +51,7 @@ func Nodes(snap *cluster.Snapshot) []Finding {
 		case n.EngineGone():
 			out = append(out, Broken(check, "On that node, run 'systemctl start docker'; if the engine hangs, "+
 				"'systemctl restart docker'.", "%s is %s: its Docker Engine is not responding, so it gets no new tasks",
-				nodename.Of(n), n.State()).About(NodeSubject(n.ID)).At(n.ID))
+				n.Name(), n.State()).About(NodeSubject(n.ID)).At(n.ID))
 		case n.Status.State == swarm.NodeStateReady:
 			ready++
 		case volumeplace.Successor(snap, n.ID) != nil:
@@ -63,14 +61,14 @@ func Nodes(snap *cluster.Snapshot) []Finding {
 			}
 			out = append(out, Broken(check,
 				"If that is the same machine, run "+remove+"."+volumeplace.LossAdvice(snap, n),
-				"%s (%s) is %s, and a new node has its host name and address", nodename.Of(n), n.Status.Addr, n.Status.State,
+				"%s (%s) is %s, and a new node has its host name and address", n.Name(), n.Status.Addr, n.Status.State,
 			).About(NodeSubject(n.ID)).At(n.ID))
-		case n.Status.Message == nodeleft.Message:
+		case n.Status.Message == cluster.NodeLeftMessage:
 			out = append(out, Bad(check, "Run "+removeDown+"."+volumeplace.LossAdvice(snap, n),
-				"%s has left the cluster", nodename.Of(n)))
+				"%s has left the cluster", n.Name()))
 		case n.Spec.Availability == swarm.NodeAvailabilityDrain:
 			out = append(out, Bad(check, "If it will not come back, run "+removeDown+"."+volumeplace.LossAdvice(snap, n),
-				"%s is drained and %s: %s", nodename.Of(n), n.Status.State, n.Status.Message))
+				"%s is drained and %s: %s", n.Name(), n.Status.State, n.Status.Message))
 		default:
 			start, remove := StartMachine, removeNode(ref)
 			if n.Spec.Role == swarm.NodeRoleManager {
@@ -79,14 +77,14 @@ func Nodes(snap *cluster.Snapshot) []Finding {
 			out = append(out, Broken(check,
 				fmt.Sprintf("1. %s 2. Make sure that it reaches the managers. 3. If the machine is lost, run %s.",
 					start, remove)+volumeplace.LossAdvice(snap, n),
-				"%s (%s) is %s: %s", nodename.Of(n), n.Status.Addr, n.Status.State, n.Status.Message).
+				"%s (%s) is %s: %s", n.Name(), n.Status.Addr, n.Status.State, n.Status.Message).
 				About(NodeSubject(n.ID)).At(n.ID))
 		}
 		if n.Spec.Availability != swarm.NodeAvailabilityActive {
 			unavailable++
 		}
 	}
-	says := fmt.Sprintf("%d of %s ready", ready, plural.Count(snap.Len(cluster.KindNode), "node"))
+	says := fmt.Sprintf("%d of %s ready", ready, humanize.Count(snap.Len(cluster.KindNode), "node"))
 	if unavailable > 0 {
 		says += fmt.Sprintf(", %d paused or drained", unavailable)
 	}
@@ -98,7 +96,7 @@ func sharedNames(snap *cluster.Snapshot) (out []Finding) {
 	addresses := make(map[string][]string)
 	for n := range snap.Nodes() {
 		if n.Status.State == swarm.NodeStateReady {
-			addresses[nodename.Of(n)] = append(addresses[nodename.Of(n)], n.Status.Addr)
+			addresses[n.Name()] = append(addresses[n.Name()], n.Status.Addr)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(addresses)) {
@@ -129,7 +127,7 @@ func removeManager(ref string) string {
 func UnreachableManager(snap *cluster.Snapshot, id, addr string) Finding {
 	name, ref := id, id
 	if n := snap.Node(id); n != nil {
-		name, ref = nodename.Of(n), Reference(snap, n)
+		name, ref = n.Name(), Reference(snap, n)
 	}
 	return Broken("quorum",
 		fmt.Sprintf("1. %s 2. Open %s (TCP) between the managers. "+

@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // PausedWithOldVersion returns the names of the paused nodes that run an earlier version of a global service. An update
@@ -23,7 +22,7 @@ func PausedWithOldVersion(snap *cluster.Snapshot, s *cluster.Service) (names []s
 			continue
 		}
 		if isOld, _ := t.Differs(s); isOld {
-			names = append(names, nodename.Of(n))
+			names = append(names, n.Name())
 		}
 	}
 	slices.Sort(names)

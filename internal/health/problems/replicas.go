@@ -8,7 +8,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
@@ -55,7 +54,7 @@ func (r *replica) lastExit() string {
 		return ""
 	}
 	return outcome.WhyEnded(slices.MaxFunc(r.ended, func(a, b *cluster.Task) int {
-		return tasktime.Compare(&a.Task, &b.Task)
+		return wallclock.CompareTasks(&a.Task, &b.Task)
 	}))
 }
 
@@ -86,7 +85,7 @@ func (r *replica) problem(s *cluster.Service, rule outcome.CrashRule, now time.T
 		return t.Status.Err
 	case h.IsCrashLoop(outcome.WithLeaderTime(t), settleTime, now):
 		return "crash loop: " + why
-	case t.Status.State == swarm.TaskStateRunning && wallclock.Age(tasktime.Reported(t), now) > settleTime:
+	case t.Status.State == swarm.TaskStateRunning && wallclock.Age(t.ReportedAt(), now) > settleTime:
 		return t.Status.Err // the port of a domain is closed
 	case t.Status.State == swarm.TaskStateRunning:
 		return ""

@@ -10,7 +10,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 )
 
@@ -121,7 +120,7 @@ func TestAFailedMigrationIsNoProblemAfterTheRollback(t *testing.T) {
 		"it is restarted": {cluster.Release{Restores: 1, Once: once}, swarm.TaskStateRunning, true},
 	} {
 		s, task := &cluster.Service{}, &cluster.Task{}
-		s.ID, s.Spec.Name, s.Spec.Labels = "s", "migrate", map[string]string{stacklabel.Key: "shop"}
+		s.ID, s.Spec.Name, s.Spec.Labels = "s", "migrate", map[string]string{cluster.LabelStack: "shop"}
 		s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 		task.ID, task.ServiceID, task.Status.State, task.DesiredState = "t", "s", c.task, swarm.TaskStateRunning
 		c.release.ID, c.release.Stack = "r", "shop"
@@ -136,7 +135,7 @@ func TestAFailedMigrationIsNoProblemAfterTheRollback(t *testing.T) {
 func TestASlowMigrationIsNoProblemAfterTheRollback(t *testing.T) {
 	for restores, isProblem := range []bool{true, false} {
 		s, task := &cluster.Service{}, &cluster.Task{}
-		s.ID, s.Spec.Name, s.Spec.Labels = "s", "migrate", map[string]string{stacklabel.Key: "shop"}
+		s.ID, s.Spec.Name, s.Spec.Labels = "s", "migrate", map[string]string{cluster.LabelStack: "shop"}
 		s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
 		s.Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
 		s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateCompleted}
@@ -152,7 +151,7 @@ func TestASlowMigrationIsNoProblemAfterTheRollback(t *testing.T) {
 
 func TestAPausedUpdateNamesItsCauseAndRelease(t *testing.T) {
 	s, task := &cluster.Service{}, &cluster.Task{}
-	s.ID, s.Spec.Name, s.Spec.Labels = "s", "web", map[string]string{stacklabel.Key: "shop"}
+	s.ID, s.Spec.Name, s.Spec.Labels = "s", "web", map[string]string{cluster.LabelStack: "shop"}
 	s.UpdateStatus = &swarm.UpdateStatus{
 		State: swarm.UpdateStatePaused, Message: "update paused due to failure or early termination of task t",
 	}
@@ -172,7 +171,7 @@ func TestAPausedUpdateNamesItsCauseAndRelease(t *testing.T) {
 func TestAFailedReleaseIsOneFindingUntilItIsRepaired(t *testing.T) {
 	const domain = "the release has broken a domain: https://shop.test returns 404 Not Found"
 	spec := func(image string) (s swarm.ServiceSpec) {
-		s.Name, s.Labels = "web", map[string]string{stacklabel.Key: "shop"}
+		s.Name, s.Labels = "web", map[string]string{cluster.LabelStack: "shop"}
 		s.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: image}
 		s.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(0))}
 		return s

@@ -10,10 +10,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/image/imagepin"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -43,7 +42,7 @@ func failingServices(snap *cluster.Snapshot, now time.Time) (updates, incomplete
 	const check = "services"
 	histories := historiesOf(snap)
 	for s := range snap.Services() {
-		name, history := s.Spec.Name, histories[s.Spec.Labels[stacklabel.Key]]
+		name, history := s.Spec.Name, histories[s.Spec.Labels[cluster.LabelStack]]
 		if leftByRollback(snap, s, history) {
 			updates = append(updates, Note(check,
 				"%s failed in a release that was rolled back; it runs again with the next deployment", name))
@@ -146,7 +145,7 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Findi
 	}
 	name := s.Spec.Name
 	todo, finding := findReason(name), Bad
-	if wasRejected && !imagepin.HasDigest(s.Spec.TaskTemplate) { // no registry has confirmed the image
+	if wasRejected && !imageref.HasDigest(s.Spec.TaskTemplate) { // no registry has confirmed the image
 		todo += " " + advice.PushImage
 	}
 	if running == 0 && (len(ended.GivenUp) == 0 || len(s.Endpoint.Ports) > 0 || cluster.HasDomain(s.Spec.Labels)) {
@@ -155,7 +154,7 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Findi
 	if len(ended.GivenUp) > 0 {
 		return finding("services", todo+" Then try again: 'miniswarm service update "+name+"'.",
 			"%s: %d/%d replicas running; %s no longer restarted: %s",
-			name, running, want, plural.Count(len(ended.GivenUp), "replica"),
+			name, running, want, humanize.Count(len(ended.GivenUp), "replica"),
 			orchestrator.WhyGivenUp(ended.GivenUp[0])), false
 	}
 	if repeatsInitStep(snap, s) {
@@ -169,7 +168,7 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Findi
 
 // repeatsInitStep reports whether a stack's service without ports and domains is restarted after exits with 0.
 func repeatsInitStep(snap *cluster.Snapshot, s *cluster.Service) bool {
-	if s.Spec.Labels[stacklabel.Key] == "" || len(s.Endpoint.Ports) > 0 || cluster.HasDomain(s.Spec.Labels) {
+	if s.Spec.Labels[cluster.LabelStack] == "" || len(s.Endpoint.Ports) > 0 || cluster.HasDomain(s.Spec.Labels) {
 		return false
 	}
 	return slices.ContainsFunc(replicasOf(snap, s), func(r *replica) bool {

@@ -8,9 +8,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/https/acmedns"
 )
@@ -38,7 +37,7 @@ type Store interface {
 type Keeper struct {
 	store  Store
 	logger *slog.Logger
-	wake   wakeup.Signal
+	wake   pacing.Signal
 
 	// Tests replace these.
 	net          network
@@ -55,7 +54,7 @@ type Keeper struct {
 // NewKeeper returns a keeper that does nothing until Run is called.
 func NewKeeper(store Store, logger *slog.Logger) *Keeper {
 	return &Keeper{
-		store: store, logger: logger, wake: wakeup.New(), newDNSClient: newNetwork(network{}).newDNSClient,
+		store: store, logger: logger, wake: pacing.NewSignal(), newDNSClient: newNetwork(network{}).newDNSClient,
 		sleep: retry.Sleep,
 		net:   newNetwork(network{}), now: time.Now, poll: 500 * time.Millisecond, precheckInterval: 15 * time.Second,
 	}
@@ -108,7 +107,7 @@ type term struct {
 	awaitProxies func(context.Context)
 	secrets      secretCache
 	clock        wallclock.Watch
-	failing      logthrottle.Failure
+	failing      pacing.Failure
 	// jobs has the names that need a job. busy of them run, and each of these is sent to ended.
 	jobs  map[string]*job
 	busy  int

@@ -16,7 +16,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 const (
@@ -110,12 +109,12 @@ func (s precheckResult) precheckProblem(snap *cluster.Snapshot, name string) pro
 				"the %s record points to %s, which is not a node", record, addr)
 		case node.Status.State == swarm.NodeStateDown:
 			return problemf(codeNoResponse, "Remove the record until the node is back: the CA may try only that address.",
-				"the %s record points to node %s (%s), which is down", record, nodename.Of(node), addr)
+				"the %s record points to node %s (%s), which is down", record, node.Name(), addr)
 		default:
 			closed = problemf(codeNoResponse,
 				"Open port 80 of that node to the internet, and run 'miniswarm doctor'."+orUseDNS,
 				"the %s record points to node %s (%s), whose port 80 does not answer the challenge", record,
-				nodename.Of(node), addr)
+				node.Name(), addr)
 		}
 	}
 	return closed

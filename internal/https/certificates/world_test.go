@@ -9,7 +9,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -102,7 +101,7 @@ func (w *world) deploy(domains, secrets string) *cluster.Service {
 	svc := &cluster.Service{}
 	svc.ID, svc.Spec.Name = "shop", "shop"
 	svc.Spec.Labels = map[string]string{
-		cluster.LabelDomain: domains, settings.DomainCertificate.Label: secrets, stacklabel.Key: "app",
+		cluster.LabelDomain: domains, settings.DomainCertificate.Label: secrets, cluster.LabelStack: "app",
 	}
 	w.commit(cluster.RemoveOf(svc), cluster.CreateOf(svc))
 	return svc

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
@@ -51,7 +51,7 @@ type Memory struct {
 type budget struct {
 	log     *slog.Logger
 	collect func() // see Options
-	full    logthrottle.Failure
+	full    pacing.Failure
 
 	waiting  atomic.Int32  // listeners and requests
 	requests atomic.Int32  // that are charged

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
@@ -66,7 +66,7 @@ func (p *Proxy) handle(w http.ResponseWriter, r *http.Request, from *clientConn)
 		return
 	}
 	// A replica that does not resolve /admin/../public would serve a path for which it has no route.
-	if !subpath.HasPrefix(r.URL.Path, route.path) && !resolvePath(r.URL, route.path) {
+	if !pathname.HasPrefix(r.URL.Path, route.path) && !resolvePath(r.URL, route.path) {
 		upstream.Refuse(d.w, r, http.StatusBadRequest, "this path is ambiguous because of its escaped slashes")
 		return
 	}

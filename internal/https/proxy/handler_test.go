@@ -14,7 +14,7 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
@@ -228,7 +228,7 @@ func FuzzCleanPath(f *testing.F) {
 	f.Fuzz(func(t *testing.T, p string) {
 		cleaned := cleanPath(p)
 		segments := strings.Split(cleaned, "/")
-		if !subpath.HasPrefix(cleaned, "") || cleaned == "" || strings.Contains(cleaned, "//") ||
+		if !pathname.HasPrefix(cleaned, "") || cleaned == "" || strings.Contains(cleaned, "//") ||
 			cleanPath(cleaned) != cleaned || slices.Contains(segments, "..") || slices.Contains(segments, ".") {
 			t.Errorf("%q is cleaned to %q", p, cleaned)
 		}
@@ -241,7 +241,7 @@ func FuzzResolvePath(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, sent string) {
 		u, err := url.ParseRequestURI(sent)
-		if err != nil || !subpath.HasPrefix(cleanPath(u.Path), "/api") {
+		if err != nil || !pathname.HasPrefix(cleanPath(u.Path), "/api") {
 			return
 		}
 		raw := upstream.RawPath(u)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
@@ -29,7 +29,7 @@ func (s *host) bypassesRestriction(u *url.URL, chosen *route) bool {
 	}
 	return mayBeReadAs(upstream.RawPath(u), func(path string) bool {
 		return slices.ContainsFunc(s.routes, func(r *route) bool {
-			return len(r.path) >= len(chosen.path) && isOther(r) && subpath.HasPrefix(path, r.loosePath)
+			return len(r.path) >= len(chosen.path) && isOther(r) && pathname.HasPrefix(path, r.loosePath)
 		})
 	})
 }
@@ -46,9 +46,9 @@ func (s *host) strippingBypassesRestriction(rest string, chosen *route) bool {
 			// If chosen's service has /v1 and /v2, then /v2/admin is another name for /v1/admin.
 			isAlias := func(own *route) bool {
 				return own.service == chosen.service && len(own.path) < len(r.path) &&
-					subpath.HasPrefix(own.loosePath+path, r.loosePath)
+					pathname.HasPrefix(own.loosePath+path, r.loosePath)
 			}
-			return isRelated && r.strip == "" && subpath.HasPrefix(path, r.loosePath) || slices.ContainsFunc(s.routes, isAlias)
+			return isRelated && r.strip == "" && pathname.HasPrefix(path, r.loosePath) || slices.ContainsFunc(s.routes, isAlias)
 		}
 		if mayBeReadAs(rest, isProtected) {
 			return true

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
@@ -38,7 +38,7 @@ type replica struct {
 	draining      atomic.Pointer[time.Time] // since when it drains; nil if it does not
 	stall         atomic.Pointer[stall]     // nil unless it hangs; written under mu
 	// failures never recovers, so that a replica which fails every other request cannot fill the log.
-	failures logthrottle.Failure
+	failures pacing.Failure
 
 	mu        sync.Mutex // guards the fields below
 	counts    Counts

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
@@ -138,7 +138,7 @@ func (s *host) route(cleaned string) *route {
 		return nil
 	}
 	for _, r := range s.routes {
-		if subpath.HasPrefix(cleaned, r.path) {
+		if pathname.HasPrefix(cleaned, r.path) {
 			return r
 		}
 	}
@@ -169,7 +169,7 @@ func resolvePath(u *url.URL, prefix string) bool {
 	routed := cleanPath(u.Path)
 	u.RawPath = cleanPath(strings.Join(segments, "/"))
 	u.Path, _ = url.PathUnescape(u.RawPath) // net/http has checked the escapes
-	return subpath.HasPrefix(u.Path, prefix) && cleanPath(u.Path) == routed
+	return pathname.HasPrefix(u.Path, prefix) && cleanPath(u.Path) == routed
 }
 
 // nameOf returns a request's host in the form of a table's names.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/https/htpasswd"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/stream/upstream"
@@ -84,7 +84,7 @@ func (d *delivery) checkBasicAuth(logins htpasswd.File) bool {
 func (d *delivery) redirectToDomain(rules *Rules) {
 	site := domain.RedirectTarget(rules.Domains)
 	to, target := site, targetURI(d.r)
-	if subpath.HasPrefix(d.path, to.Path) {
+	if pathname.HasPrefix(d.path, to.Path) {
 		to.Path = ""
 	}
 	d.w.Header().Set("Location", to.URL()+target)

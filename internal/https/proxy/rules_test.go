@@ -20,7 +20,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
 
@@ -132,7 +132,7 @@ func FuzzLoosely(f *testing.F) {
 	f.Fuzz(func(t *testing.T, path string) {
 		u, err := url.ParseRequestURI(path)
 		if read, climbs := lenientPath(path); err == nil && path[0] == '/' &&
-			subpath.HasPrefix(cleanPath(u.Path), "/admin") && !climbs && !subpath.HasPrefix(read, "/admin") {
+			pathname.HasPrefix(cleanPath(u.Path), "/admin") && !climbs && !pathname.HasPrefix(read, "/admin") {
 			t.Errorf("%q is read as %q", path, read)
 		}
 	})

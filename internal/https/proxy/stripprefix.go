@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/network/pathprefix"
+	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
@@ -17,10 +17,10 @@ func (d *delivery) stripPrefix(req *upstream.Request, s *host, route *route) boo
 	if route.rules == nil || !route.rules.StripPrefix {
 		return true
 	}
-	prefix := pathprefix.Escape(route.path)
+	prefix := domain.EscapePath(route.path)
 	rest, ok := upstream.RawPath(d.r.URL), true
 	if route.strip != "" {
-		rest, ok = pathprefix.Strip(rest, route.strip)
+		rest, ok = domain.StripPath(rest, route.strip)
 	}
 	mayBePage := (d.r.Method == http.MethodGet || d.r.Method == http.MethodHead) && d.r.Header["Upgrade"] == nil &&
 		strings.Contains(d.r.Header.Get("Accept"), "text/html")

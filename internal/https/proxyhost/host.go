@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
 	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
@@ -72,10 +72,10 @@ type Status struct {
 // ExpectTable, TakeCounts, ServeLog, ServeProbe and Remove return at once.
 type Host struct {
 	cfg  Config
-	wake wakeup.Signal
+	wake pacing.Signal
 
 	logs         *requestlog.Files
-	rulesChanged wakeup.Signal
+	rulesChanged pacing.Signal
 	collecting   sync.Mutex // keeps the batches in order, and guards logErr
 	logErr       error
 
@@ -111,8 +111,8 @@ func New(cfg Config) *Host {
 		cfg.plain, cfg.secure = everywhere(80), everywhere(443)
 	}
 	return &Host{
-		cfg: cfg, wake: wakeup.New(), counts: map[countKey]proxy.Counts{},
-		logs: requestlog.NewFiles(cfg.LogDir), rulesChanged: wakeup.New(),
+		cfg: cfg, wake: pacing.NewSignal(), counts: map[countKey]proxy.Counts{},
+		logs: requestlog.NewFiles(cfg.LogDir), rulesChanged: pacing.NewSignal(),
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
 )
 
@@ -69,7 +69,7 @@ func TestProxiesShareTheLimit(t *testing.T) {
 	m.awaitOther(old)
 	m.stop()
 
-	s := &supervisor{cfg: m.Host.cfg, changed: wakeup.New(), memory: m.memory.Load}
+	s := &supervisor{cfg: m.Host.cfg, changed: pacing.NewSignal(), memory: m.memory.Load}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer s.readers.Wait()
 	defer s.sockets.close()

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
 )
 
@@ -29,7 +29,7 @@ const (
 // supervisor makes the processes match a table. It belongs to the goroutine of [Host.Run].
 type supervisor struct {
 	cfg     Config
-	changed wakeup.Signal // sent when a process ends
+	changed pacing.Signal // sent when a process ends
 	readers sync.WaitGroup
 	memory  func() int64 // of the node
 

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
@@ -29,9 +28,9 @@ func Held(snap *cluster.Snapshot) map[string][]cluster.Domain {
 		}
 	}
 	for svc := range snap.Services() {
-		stack := svc.Spec.Labels[stacklabel.Key]
+		stack := svc.Spec.Labels[cluster.LabelStack]
 		held[stack] = append(held[stack], domain.Claimed(&svc.Spec)...)
-		if before := svc.PreviousSpec; before != nil && before.Labels[stacklabel.Key] == stack {
+		if before := svc.PreviousSpec; before != nil && before.Labels[cluster.LabelStack] == stack {
 			held[stack] = append(held[stack], domain.Claimed(before)...)
 		}
 	}
@@ -44,7 +43,7 @@ func Held(snap *cluster.Snapshot) map[string][]cluster.Domain {
 func TakesFromOtherStack(
 	snap *cluster.Snapshot, owners map[cluster.Domain]*cluster.Service, g *cluster.Grant, stack string, d cluster.Domain,
 ) bool {
-	isOwn := func(svc *cluster.Service) bool { return svc != nil && svc.Spec.Labels[stacklabel.Key] == stack }
+	isOwn := func(svc *cluster.Service) bool { return svc != nil && svc.Spec.Labels[cluster.LabelStack] == stack }
 	covering := slices.DeleteFunc(Granted(g), func(own cluster.Domain) bool { return !domain.Covers(own, d) })
 	if isOwn(owners[domain.Route(d)]) || slices.ContainsFunc(covering, d.SameRoute) {
 		return false
@@ -57,7 +56,7 @@ func TakesFromOtherStack(
 	takes := func(lost cluster.Domain) bool {
 		leavesWildcard := byName && lost.Name != d.Name // the grant of an exact name includes its paths
 		from := owners[lost]
-		returnsWithinGrant := isHeld && from != nil && slices.Contains(g.Stacks, from.Spec.Labels[stacklabel.Key])
+		returnsWithinGrant := isHeld && from != nil && slices.Contains(g.Stacks, from.Spec.Labels[cluster.LabelStack])
 		return !leavesWildcard && !returnsWithinGrant && !isOwn(from)
 	}
 	takesReserved := func(other cluster.Domain) bool {

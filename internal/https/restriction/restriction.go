@@ -17,7 +17,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -36,7 +35,7 @@ func ByAdministrator(snap *cluster.Snapshot, svc *cluster.Service, label string)
 		return false
 	}
 	secret, exists := contentversions.Current(snap, cluster.KindSecret, Secret(snap, svc))
-	return exists && secret.Stack() != svc.Spec.Labels[stacklabel.Key]
+	return exists && secret.Stack() != svc.Spec.Labels[cluster.LabelStack]
 }
 
 // Protected reports whether a service has any restriction that an administrator owns.

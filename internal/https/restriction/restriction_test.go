@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
@@ -30,7 +29,7 @@ func snapshotOf(all ...cluster.Object) *cluster.Snapshot {
 func service(stack, domains string, labels ...string) *cluster.Service {
 	s := &cluster.Service{}
 	s.ID, s.Spec.Name = stack+"_"+domains, stack+"_"+domains
-	s.Spec.Labels = map[string]string{stacklabel.Key: stack, cluster.LabelDomain: domains}
+	s.Spec.Labels = map[string]string{cluster.LabelStack: stack, cluster.LabelDomain: domains}
 	for i := 0; i < len(labels); i += 2 {
 		s.Spec.Labels[labels[i]] = labels[i+1]
 	}
@@ -45,7 +44,7 @@ func byKey(s *cluster.Service) *cluster.Service {
 
 func secret(stack, name string) *cluster.Secret {
 	s := &cluster.Secret{}
-	s.ID, s.Spec.Annotations = name, swarm.Annotations{Name: name, Labels: map[string]string{stacklabel.Key: stack}}
+	s.ID, s.Spec.Annotations = name, swarm.Annotations{Name: name, Labels: map[string]string{cluster.LabelStack: stack}}
 	return s
 }
 

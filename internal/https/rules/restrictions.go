@@ -10,7 +10,6 @@ import (
 	"github.com/xrash/smetrics"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/https/restriction"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -121,7 +120,7 @@ func Restored(service, label string) string {
 func LastOwner(snap *cluster.Snapshot, stack string, d cluster.Domain) (then *swarm.ServiceSpec, _ *cluster.Service) {
 	hasIt := func(spec swarm.ServiceSpec) bool { return slices.ContainsFunc(domain.Of(&spec), d.SameRoute) }
 	for svc := range snap.Services() {
-		if svc.Spec.Labels[stacklabel.Key] == stack && svc.PreviousSpec != nil && hasIt(*svc.PreviousSpec) &&
+		if svc.Spec.Labels[cluster.LabelStack] == stack && svc.PreviousSpec != nil && hasIt(*svc.PreviousSpec) &&
 			cluster.HasGuardedDomain(svc.PreviousSpec.Labels) {
 			return svc.PreviousSpec, svc
 		}
@@ -144,7 +143,7 @@ func lostRestrictions(
 		if slices.ContainsFunc(domain.InLabels(old), d.SameRoute) {
 			continue
 		}
-		if then, _ := LastOwner(snap, spec.Labels[stacklabel.Key], d); then != nil && restriction.Text(then.Labels) != "" {
+		if then, _ := LastOwner(snap, spec.Labels[cluster.LabelStack], d); then != nil && restriction.Text(then.Labels) != "" {
 			texts = append(texts, fmt.Sprintf("%s is no longer protected by --%s, as it was at service %s: "+
 				"give service %s that access restriction too, unless this is intended",
 				d.URL(), restriction.Name, then.Name, spec.Name))

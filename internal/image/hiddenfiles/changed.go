@@ -23,7 +23,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 )
 
 const (
@@ -111,7 +111,7 @@ func applyLayer(ctx context.Context, files map[string]File, layer io.Reader, mou
 		}
 		name := path.Join("/", header.Name)
 		if removed, ok := whiteout(name); ok {
-			maps.DeleteFunc(files, func(p string, _ File) bool { return subpath.Within(p, removed) })
+			maps.DeleteFunc(files, func(p string, _ File) bool { return pathname.Within(p, removed) })
 			continue
 		}
 		delete(files, name)
@@ -152,7 +152,7 @@ func locate(name string, mounts []mount.Mount) (File, bool) {
 	var inner mount.Mount
 	for _, m := range mounts {
 		m.Target = path.Clean(m.Target)
-		if subpath.Within(name, m.Target) && len(m.Target) > len(inner.Target) {
+		if pathname.Within(name, m.Target) && len(m.Target) > len(inner.Target) {
 			inner = m
 		}
 	}

@@ -23,8 +23,8 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
 
@@ -56,13 +56,13 @@ type Cleaner struct {
 	engineclient.Engine
 	cfg    Config
 	ledger *ledger
-	pulled wakeup.Signal
+	pulled pacing.Signal
 	space  func(dir string) (used, free uint64, err error)
 }
 
 // New returns a cleaner that knows the pulls of earlier runs.
 func New(cfg Config) *Cleaner {
-	return &Cleaner{Engine: cfg.Engine, cfg: cfg, pulled: wakeup.New(), space: diskSpace,
+	return &Cleaner{Engine: cfg.Engine, cfg: cfg, pulled: pacing.NewSignal(), space: diskSpace,
 		ledger: openLedger(filepath.Join(cfg.StateDir, ledgerName), cfg.Logger)}
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 )
 
@@ -55,7 +54,7 @@ func (p peers) others(first ...string) []protocol.Member {
 }
 
 // name returns what messages call a manager.
-func (p peers) name(nodeID string) string { return nodename.In(p.cfg.State.Snapshot(), nodeID) }
+func (p peers) name(nodeID string) string { return p.cfg.State.Snapshot().NodeName(nodeID) }
 
 func (p peers) port(m protocol.Member) blobfetch.Manager {
 	return blobfetch.Manager{Name: p.name(m.NodeID), Addr: m.Addr, Transport: p.cfg.Transport(m.NodeID)}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
@@ -43,7 +43,7 @@ func (s *Store) Run(ctx context.Context) {
 }
 
 func (s *Store) reconcileLoop(ctx context.Context) {
-	var failing logthrottle.Failure
+	var failing pacing.Failure
 	for {
 		var again <-chan time.Time
 		if files, err := s.disk.list(); err != nil || len(files) > 0 || s.cfg.State.Snapshot().Len(cluster.KindImage) > 0 {

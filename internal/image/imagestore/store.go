@@ -24,7 +24,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
@@ -56,8 +56,8 @@ type Store struct {
 	fetcher  *fetcher
 	suspects sync.Map // digests of blobs that a reader has found wrong
 
-	reconcileNow wakeup.Signal    // wakes Run
-	inventoryNow wakeup.Signal    // wakes RunLeader
+	reconcileNow pacing.Signal    // wakes Run
+	inventoryNow pacing.Signal    // wakes RunLeader
 	early        chan holdRequest // for Run: uploads that the other managers should fetch before the commit
 }
 
@@ -68,7 +68,7 @@ const earlyBuffer = 64
 func Open(cfg Config) *Store {
 	s := &Store{
 		cfg: cfg, disk: &disk{dir: cfg.Dir, free: freeSpace}, peers: peers{cfg},
-		reconcileNow: wakeup.New(), inventoryNow: wakeup.New(), early: make(chan holdRequest, earlyBuffer),
+		reconcileNow: pacing.NewSignal(), inventoryNow: pacing.NewSignal(), early: make(chan holdRequest, earlyBuffer),
 	}
 	s.fetcher = &fetcher{disk: s.disk, peers: s.peers, running: map[string]chan struct{}{}}
 	s.disk.removePartial()

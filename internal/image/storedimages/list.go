@@ -7,7 +7,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // List describes the images for clients, the last push first.
@@ -37,7 +36,7 @@ func List(snap *cluster.Snapshot) []api.Image {
 		}
 		for _, id := range img.Holders {
 			if n := snap.Node(id); isManager(n) {
-				shown.Holders = append(shown.Holders, nodename.Of(n))
+				shown.Holders = append(shown.Holders, n.Name())
 			}
 		}
 		slices.Sort(shown.Holders)

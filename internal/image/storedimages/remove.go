@@ -10,7 +10,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // This file implements "image rm" for the cluster's image store, and protects an image's last copy from a demotion. An
@@ -96,7 +95,7 @@ func CheckDemotion(snap *cluster.Snapshot, n *cluster.Node, reachable func(nodeI
 			return apierror.Conflict("cannot demote %s yet: no other reachable manager has image %s. "+
 				"They fetch it if they are running and have enough space; "+
 				"try again when 'miniswarm image ls' shows another copy",
-				nodename.Of(n), Title(img))
+				n.Name(), Title(img))
 		}
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // NoZstd ends a sentence about an engine for which [LacksZstd] holds.
@@ -28,7 +27,7 @@ func EngineNotes(snap *cluster.Snapshot, blobs []cluster.Blob) []string {
 	var names []string
 	for n := range snap.Nodes() {
 		if LacksZstd(n.Description.Engine.EngineVersion) {
-			names = append(names, nodename.Of(n))
+			names = append(names, n.Name())
 		}
 	}
 	if len(names) == 0 {

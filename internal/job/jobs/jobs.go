@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -93,7 +93,7 @@ func Slots(snap *cluster.Snapshot, svc *cluster.Service) []*Slot {
 			slots = append(slots, s)
 		}
 		s.tasks = append(s.tasks, t)
-		if s.Newest == nil || tasktime.Compare(&t.Task, &s.Newest.Task) > 0 {
+		if s.Newest == nil || wallclock.CompareTasks(&t.Task, &s.Newest.Task) > 0 {
 			s.Newest = t
 		}
 		switch {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -35,7 +34,7 @@ func Status(snap *cluster.Snapshot, created *cluster.Task) api.RunStatus {
 		return fail(ExitNotRun, whyStopped(snap, created))
 	}
 	if st.State = t.Status.State; t.NodeID != "" {
-		st.Node = nodename.In(snap, t.NodeID)
+		st.Node = snap.NodeName(t.NodeID)
 	}
 	code, err := cmp.Or(t.Status.ContainerStatus, &swarm.ContainerStatus{}).ExitCode, t.Status.Err
 	switch {
@@ -74,7 +73,7 @@ func whyStopped(snap *cluster.Snapshot, t *cluster.Task) string {
 	case snap.Service(t.Owner()) == nil:
 		return stopped + ", because service " + t.ServiceAnnotations.Name + " was removed"
 	case n != nil && n.Spec.Availability == swarm.NodeAvailabilityDrain:
-		return stopped + ", because node " + nodename.Of(n) + " was drained"
+		return stopped + ", because node " + n.Name() + " was drained"
 	case barred != "":
 		return stopped + ": " + barred
 	}

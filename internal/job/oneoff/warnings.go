@@ -10,7 +10,6 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -32,7 +31,7 @@ func whoseData(snap *cluster.Snapshot, t *cluster.Task) string {
 	if svc == nil || !slices.ContainsFunc(t.Spec.ContainerSpec.Mounts, writesToNode) {
 		return ""
 	}
-	node, replicated := nodename.In(snap, t.NodeID), svc.Spec.Mode.Replicated
+	node, replicated := snap.NodeName(t.NodeID), svc.Spec.Mode.Replicated
 	switch {
 	case !withReplica(snap, t):
 		return fmt.Sprintf("the task runs on node %s, which is not known to have the data of %s; "+

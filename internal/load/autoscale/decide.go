@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -230,7 +230,7 @@ func (in *Input) scaleUp(load Load) Decision {
 		return in.hold(AtMax, "at the maximum, but %s would need %d", why, wanted)
 	case in.Pending > 0:
 		return in.hold(NoNode, "%s would need %d, but there is no node for %s", why, wanted,
-			plural.Count(in.Pending, "replica"))
+			humanize.Count(in.Pending, "replica"))
 	case in.Unused > 0:
 		return in.hold(NoTraffic, "a new replica would get no traffic: %d of %d have none, because clients keep their "+
 			"connections", in.Unused, n)
@@ -250,7 +250,7 @@ func (in *Input) scaleDown() Decision {
 	switch {
 	case in.Silent > 0:
 		return in.hold(NoSamples, "can scale up but not down without metrics from %s",
-			plural.Count(in.Silent, "replica"))
+			humanize.Count(in.Silent, "replica"))
 	case in.Replicas == p.Min:
 		return in.hold(Fits, "at the minimum; %s", why)
 	case len(m.Peaks) == 0:

@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -73,7 +73,7 @@ func (in *Input) describe(l Load) string {
 	}
 	if in.Policy.CPU == 0 || connections > cpu {
 		return fmt.Sprintf("a load of %s at %g per replica",
-			plural.Count(int(math.RoundToEven(l.Connections)), "connection"), in.Policy.Connections)
+			humanize.Count(int(math.RoundToEven(l.Connections)), "connection"), in.Policy.Connections)
 	}
 	decimals := 2
 	if in.Policy.CPU < 0.1 {

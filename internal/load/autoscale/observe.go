@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/load/bottleneck"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
@@ -69,7 +68,7 @@ func Observe(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now
 		case t.Wanted() && t.NodeID == "" && t.Status.Err != "" && t.Replaces == "":
 			s.Pending++
 		case t.Running():
-			age, span := wallclock.Age(tasktime.Reported(t), now), warmUp
+			age, span := wallclock.Age(t.ReportedAt(), now), warmUp
 			if age >= warmUp { // only its last samples matter
 				span = min(span, (fastSteps+2)*h.Period())
 			}
@@ -94,9 +93,9 @@ func failingSlots(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) m
 		case t.Running():
 			runs[t.Slot] = true
 		case t.DesiredState == swarm.TaskStateRemove ||
-			t.SpecVersion != svc.SpecVersion && wallclock.Age(tasktime.Reported(t), now) > failingFor:
+			t.SpecVersion != svc.SpecVersion && wallclock.Age(t.ReportedAt(), now) > failingFor:
 		case state == swarm.TaskStateFailed || state == swarm.TaskStateRejected || state == swarm.TaskStateComplete:
-			if wallclock.Age(tasktime.Reported(t), now) <= failingFor {
+			if wallclock.Age(t.ReportedAt(), now) <= failingFor {
 				lately[t.Slot]++
 			}
 			failed[t.Slot] = true

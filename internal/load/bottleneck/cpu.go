@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
@@ -144,7 +144,7 @@ func (f *metrics) lastResort(top replica) string {
 	if top.busy >= 0.97 { // nobody knows how much more work would arrive
 		how = "at least"
 	}
-	return fmt.Sprintf("add %s %s like %s, with replicas%s", how, plural.Count(int(n), "machine"), largest.node.name,
+	return fmt.Sprintf("add %s %s like %s, with replicas%s", how, humanize.Count(int(n), "machine"), largest.node.name,
 		f.reconnect())
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -30,7 +29,7 @@ func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now 
 	}
 	busy, used := false, map[*cluster.Node]bool{}
 	for t := range snap.TasksOfService(svc.ID) {
-		reported := wallclock.Past(tasktime.Reported(t), now)
+		reported := wallclock.Past(t.ReportedAt(), now)
 		if t.Status.State == swarm.TaskStateFailed && now.Sub(reported) < recentOOMKill &&
 			t.SpecVersion == svc.SpecVersion && statuscode.OverMemoryLimit.In(t.Status.Err) {
 			in.Killed++

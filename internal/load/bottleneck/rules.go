@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/go-units"
 
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
@@ -27,7 +27,7 @@ func (f *metrics) tooFewSamples() (usage.Verdict, bool) {
 	case f.unsampled == 0:
 		return unknown("the replicas have only just started", "try again in a few seconds"), true
 	default:
-		return unknown(fmt.Sprintf("too few recent samples from %d of %s", f.unsampled, plural.Count(all, "replica")),
+		return unknown(fmt.Sprintf("too few recent samples from %d of %s", f.unsampled, humanize.Count(all, "replica")),
 			"unreachable nodes send none, and the cluster must have had a leader for a few seconds"), true
 	}
 }
@@ -35,7 +35,7 @@ func (f *metrics) tooFewSamples() (usage.Verdict, bool) {
 // withUnknown says which replicas the diagnosis leaves out.
 func (f *metrics) withUnknown(v usage.Verdict) usage.Verdict {
 	if f.unsampled > 0 {
-		v.Text += " (excluding " + plural.Count(f.unsampled, "replica") + " without metrics)"
+		v.Text += " (excluding " + humanize.Count(f.unsampled, "replica") + " without metrics)"
 	}
 	return v
 }
@@ -59,13 +59,13 @@ const raiseMemory = "raise it with --limit-memory; more replicas help only if me
 func killed(tasks int) usage.Verdict {
 	return usage.Verdict{
 		Code: Memory, Advice: raiseMemory,
-		Text: plural.Count(tasks, "task") + " exited at the memory limit in the last minute",
+		Text: humanize.Count(tasks, "task") + " exited at the memory limit in the last minute",
 	}
 }
 
 func nodesLackMemory(names []string) usage.Verdict {
 	return usage.Verdict{
-		Code: Memory, Futile: true, Text: "out of memory, or nearly so, on " + plural.FirstFew(names, 3),
+		Code: Memory, Futile: true, Text: "out of memory, or nearly so, on " + humanize.FirstFew(names, 3),
 		Advice: "scale down, or add machines or memory",
 	}
 }
@@ -118,4 +118,4 @@ func (f *metrics) uneven() (usage.Verdict, bool) {
 	}, true
 }
 
-func connections(n float64) string { return plural.Count(int(math.Round(n)), "open connection") }
+func connections(n float64) string { return humanize.Count(int(math.Round(n)), "open connection") }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 )
 
 // This file finds the cgroups of a process, in v1 or v2, and reads their CPU and memory counters.
@@ -67,7 +67,7 @@ func (h hierarchies) groupsOf(process string) map[string]string {
 			continue
 		}
 		for c := range strings.SplitSeq(fields[1], ",") {
-			if m, mounted := h[c]; mounted && subpath.Within(fields[2], m.root) {
+			if m, mounted := h[c]; mounted && pathname.Within(fields[2], m.root) {
 				groups[c] = path.Join("/", strings.TrimPrefix(fields[2], m.root))
 			}
 		}

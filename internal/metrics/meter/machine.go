@@ -6,7 +6,7 @@ import (
 	"path"
 
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
 
@@ -64,7 +64,7 @@ func (m *Meter) openMachine(e nodeCgroups) *machine {
 	if e.cpu != "" {
 		groups := m.cgroups.groupsOf(m.proc + "/1")
 		n.nodeCgroups.openCPU(&n.files, m.cgroups, func(hierarchy string) string {
-			if g, ok := groups[hierarchy]; !ok || !subpath.Within(g, e.cpu) {
+			if g, ok := groups[hierarchy]; !ok || !pathname.Within(g, e.cpu) {
 				return ""
 			}
 			return m.cgroups[hierarchy].dir + e.cpu

@@ -9,9 +9,8 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
@@ -113,7 +112,7 @@ func (h *History) LacksMemory(snap *cluster.Snapshot, nodeID string, now time.Ti
 
 // KilledByNode reports whether a task has failed in the last minute because its node ran out of memory.
 func KilledByNode(t *cluster.Task, now time.Time) bool {
-	return t.Status.State == swarm.TaskStateFailed && wallclock.Age(tasktime.Reported(t), now) < time.Minute &&
+	return t.Status.State == swarm.TaskStateFailed && wallclock.Age(t.ReportedAt(), now) < time.Minute &&
 		statuscode.CauseOf(t) == cluster.CauseNodeMemory
 }
 
@@ -157,5 +156,5 @@ func (h *History) replicaWaitsForCPU(snap *cluster.Snapshot, nodeID string, afte
 func list(names []string) string {
 	const most = 5
 	slices.Sort(names)
-	return plural.FirstFew(names, most)
+	return humanize.FirstFew(names, most)
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // Kind says what a machine uses a range for.
@@ -144,7 +143,7 @@ func Of(n *cluster.Node) (all []Range) {
 func Conflict(snap *cluster.Snapshot, subnet netip.Prefix) string {
 	for n := range snap.Nodes() {
 		if found := Overlapping(Of(n), subnet); len(found) > 0 {
-			return fmt.Sprintf("%v of node %s", found[0], nodename.Of(n))
+			return fmt.Sprintf("%v of node %s", found[0], n.Name())
 		}
 	}
 	return ""

@@ -7,9 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 )
@@ -127,7 +125,7 @@ func runningReplicas(snap *cluster.Snapshot, svc *cluster.Service, now time.Time
 			r.old++
 			continue
 		}
-		since := wallclock.Past(tasktime.Reported(t), now)
+		since := wallclock.Past(t.ReportedAt(), now)
 		if r.first.IsZero() || since.Before(r.first) {
 			r.first = since
 		}
@@ -141,10 +139,10 @@ func runningReplicas(snap *cluster.Snapshot, svc *cluster.Service, now time.Time
 // backendChanges reports whether a service of the same stack without a domain, such as its database, is being updated
 // or may still be warming up.
 func backendChanges(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
-	stack := svc.Spec.Labels[stacklabel.Key]
+	stack := svc.Spec.Labels[cluster.LabelStack]
 	for other := range snap.Services() {
 		u := other.UpdateStatus
-		if stack == "" || other.Spec.Labels[stacklabel.Key] != stack || cluster.HasDomain(other.Spec.Labels) || u == nil {
+		if stack == "" || other.Spec.Labels[cluster.LabelStack] != stack || cluster.HasDomain(other.Spec.Labels) || u == nil {
 			continue
 		}
 		if u.State == swarm.UpdateStateUpdating || u.CompletedAt != nil && wallclock.Age(*u.CompletedAt, now) < warmUp {

@@ -8,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -99,12 +98,12 @@ func TestTheDefaultLimitHoldsBeforeItRejects(t *testing.T) {
 	} {
 		svc, db := &cluster.Service{}, &cluster.Service{}
 		svc.ID, svc.SpecVersion.Index, svc.PreviousSpecVersion.Index = "s", 2, 1
-		svc.Spec.Labels = map[string]string{cluster.LabelDomain: "a.test", stacklabel.Key: "shop"}
+		svc.Spec.Labels = map[string]string{cluster.LabelDomain: "a.test", cluster.LabelStack: "shop"}
 		svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: &began}
 		if c.was != "" {
 			svc.UpdateStatus.Message = statuscode.NoteOn(c.was)
 		}
-		db.ID, db.Spec.Labels = "db", map[string]string{stacklabel.Key: "shop"}
+		db.ID, db.Spec.Labels = "db", map[string]string{cluster.LabelStack: "shop"}
 		if c.backendUpdate {
 			db.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
 		}

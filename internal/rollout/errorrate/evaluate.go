@@ -11,7 +11,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -47,7 +46,7 @@ func Watch(spec *swarm.ServiceSpec) time.Duration {
 	if _, judged := Limit(spec); !judged || !IsSet(spec) {
 		return 0
 	}
-	return max(cmp.Or(cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, tasktime.DefaultMonitor), MinWatch)
+	return max(cmp.Or(cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, cluster.DefaultMonitor), MinWatch)
 }
 
 // IsEvaluated reports whether a service has an update under way that is evaluated. A rollback is not.
@@ -143,11 +142,11 @@ func splitTallies(
 			isNew[t.SpecVersion.Index] = !different
 		}
 		watched = watched || isNew[t.SpecVersion.Index] && t.Running() &&
-			wallclock.Age(tasktime.Reported(t), now) >= MinWatch
+			wallclock.Age(t.ReportedAt(), now) >= MinWatch
 	}
 	replaced := map[uint64]bool{svc.PreviousSpecVersion.Index: true}
 	for t := range snap.TasksOfService(svc.ID) {
-		if t.Running() || wallclock.Past(tasktime.Reported(t), now).After(began) {
+		if t.Running() || wallclock.Past(t.ReportedAt(), now).After(began) {
 			replaced[t.SpecVersion.Index] = true
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -25,8 +24,8 @@ func ActivationNotes(snap *cluster.Snapshot, n *cluster.Node, spec *swarm.NodeSp
 		peer := slices.IndexFunc(store, func(peer string) bool { return peer != id && NodeOf(snap, peer) == node })
 		if node != n.ID && moved >= 0 && peer >= 0 {
 			notes = append(notes, fmt.Sprintf("%s stays on %s, and fails together with %s of the same replicated store; "+
-				"to bring it back, run 'miniswarm volume move %s %s'", member.Spec.Name, nodename.In(snap, node),
-				snap.Service(store[peer]).Spec.Name, volumes[moved], nodename.Of(n)))
+				"to bring it back, run 'miniswarm volume move %s %s'", member.Spec.Name, snap.NodeName(node),
+				snap.Service(store[peer]).Spec.Name, volumes[moved], n.Name()))
 		}
 	}
 	slices.Sort(notes)

@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -53,7 +52,7 @@ func declaredStores(services []*cluster.Service) (stores [][]candidate) {
 	type scopedName struct{ stack, name string }
 	named := make(map[scopedName][]candidate)
 	for _, s := range services {
-		key := scopedName{s.Spec.Labels[stacklabel.Key], Declared(&s.Spec)}
+		key := scopedName{s.Spec.Labels[cluster.LabelStack], Declared(&s.Spec)}
 		named[key] = append(named[key], candidate{Service: s})
 	}
 	for _, store := range named {

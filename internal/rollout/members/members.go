@@ -22,7 +22,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -45,7 +44,7 @@ func Possible(spec *swarm.ServiceSpec) bool {
 	if name, isSet := settings.StoreOf(spec.Labels); isSet {
 		return name != ""
 	}
-	return spec.Labels[stacklabel.Key] != "" && slices.ContainsFunc(spec.TaskTemplate.ContainerSpec.Mounts, holdsData)
+	return spec.Labels[cluster.LabelStack] != "" && slices.ContainsFunc(spec.TaskTemplate.ContainerSpec.Mounts, holdsData)
 }
 
 // isSingle reports whether a service runs at most one container.
@@ -133,7 +132,7 @@ type candidate struct {
 func byName(a, b candidate) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) }
 
 func addCandidate(alike map[kind][]candidate, s *cluster.Service, spec *swarm.ServiceSpec) {
-	stack := spec.Labels[stacklabel.Key]
+	stack := spec.Labels[cluster.LabelStack]
 	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
 		k := kind{stack, repository(spec), m.Target}
 		list := alike[k]

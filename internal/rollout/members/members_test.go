@@ -9,13 +9,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 func member(key string) *cluster.Service {
 	s := &cluster.Service{}
-	s.ID, s.Spec.Name, s.Spec.Labels = key, "app_"+key, map[string]string{stacklabel.Key: "app"}
+	s.ID, s.Spec.Name, s.Spec.Labels = key, "app_"+key, map[string]string{cluster.LabelStack: "app"}
 	s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
 	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
 		Image:  "registry:5000/db:1",
@@ -57,7 +56,7 @@ func TestFind(t *testing.T) {
 			label(s.ID[:2])(s, c)
 		}, "s1-a s1-b, s2-a s2-b"},
 		{"one name in two stacks", "a1 a2 b1", func(s service, c container) {
-			s.Spec.Labels[stacklabel.Key] = s.ID[:1]
+			s.Spec.Labels[cluster.LabelStack] = s.ID[:1]
 			label("db")(s, c)
 		}, "a1 a2, b1"},
 		{"numbered", "db3 db1 db2", nil, three},
@@ -92,7 +91,7 @@ func TestFind(t *testing.T) {
 		{"read-only", three, func(_ service, c container) { c.Mounts[0].ReadOnly = true }, ""},
 		{"paths", three, func(s service, c container) { c.Mounts[0].Target += s.ID }, ""},
 		{"replicas", three, func(s service, _ container) { *s.Spec.Mode.Replicated.Replicas = 2 }, ""},
-		{"stacks", three, func(s service, _ container) { s.Spec.Labels[stacklabel.Key] = s.ID }, ""},
+		{"stacks", three, func(s service, _ container) { s.Spec.Labels[cluster.LabelStack] = s.ID }, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var services []service

@@ -8,7 +8,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -131,7 +130,7 @@ func (m *Member) addTask(snap *cluster.Snapshot, t *cluster.Task, now time.Time)
 func (m *Member) addContainer(t, before *cluster.Task, listening bool, now time.Time) {
 	started, period := m.trial(t, before)
 	if !listening && statuscode.CauseOf(t) != cluster.CauseReadyTimeout {
-		started = latest(started, tasktime.Reported(t)) // a pull must not use up the ready timeout
+		started = latest(started, t.ReportedAt()) // a pull must not use up the ready timeout
 	}
 	if wallclock.Future(started, now) {
 		started = time.Time{}
@@ -152,17 +151,17 @@ func (m *Member) addContainer(t, before *cluster.Task, listening bool, now time.
 
 // trial returns from when and for how long a task must run to prove itself.
 func (m Member) trial(t, before *cluster.Task) (start time.Time, period time.Duration) {
-	period = tasktime.DefaultMonitor
+	period = cluster.DefaultMonitor
 	if config := m.Spec.UpdateConfig; config != nil && config.Monitor > 0 {
 		period = config.Monitor
 	}
 	if t.Running() {
-		return tasktime.Reported(t), period
+		return t.ReportedAt(), period
 	}
 	// Each failed health check may renew the status, so its time would never run out.
 	start = latest(t.CreatedAt, m.Moved)
 	if before != nil {
-		start = latest(start, tasktime.Reported(before))
+		start = latest(start, before.ReportedAt())
 	}
 	if c := t.Spec.ContainerSpec; c != nil && c.Healthcheck != nil {
 		period = max(period, c.Healthcheck.StartPeriod)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
 
 // This file decides whether a task's exit counts as a crash, and so as evidence against its version. The monitor period
@@ -56,7 +55,7 @@ func CrashRuleOf(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) Cr
 
 // Exit classifies the end of a task. uptime is its [Uptime].
 func (c CrashRule) Exit(t *cluster.Task, uptime time.Duration) Exit {
-	clean, end := t.Status.State == swarm.TaskStateComplete, tasktime.Reported(t)
+	clean, end := t.Status.State == swarm.TaskStateComplete, t.ReportedAt()
 	worksInRounds := c.isPeriodic() || uptime > c.Monitor
 	switch {
 	case clean && (FinishedInit(t) || !EndedEarly(t.Task)):

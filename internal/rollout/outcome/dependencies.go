@@ -8,9 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -57,7 +55,7 @@ func DependenciesStarted(snap *cluster.Snapshot, svc *cluster.Service, now time.
 // A task that has failed does not count, and its restart only if an earlier start explains the failure. So services
 // may come up one after the other, but broken ones cannot excuse each other.
 func DependencyStarts(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) (starts Starts) {
-	stack := svc.Spec.Labels[stacklabel.Key]
+	stack := svc.Spec.Labels[cluster.LabelStack]
 	if stack == "" {
 		return nil
 	}
@@ -65,7 +63,7 @@ func DependencyStarts(snap *cluster.Snapshot, svc *cluster.Service, now time.Tim
 	var tasks []*cluster.Task
 	declared := make(map[string]bool) // by service ID
 	for peer := range snap.Services() {
-		isPeer := peer.ID != svc.ID && peer.Spec.Labels[stacklabel.Key] == stack
+		isPeer := peer.ID != svc.ID && peer.Spec.Labels[cluster.LabelStack] == stack
 		if isPeer && peer.Spec.Labels[cluster.LabelSchedule] == "" && !clients[peer.Spec.Name] {
 			tasks, declared[peer.ID] = slices.AppendSeq(tasks, snap.TasksOfService(peer.ID)), servers[peer.Spec.Name]
 		}
@@ -88,7 +86,7 @@ func DependencyStarts(snap *cluster.Snapshot, svc *cluster.Service, now time.Tim
 // startEnd returns until when a task counts as starting, which may be in the future. It is zero for a broken task.
 func startEnd(snap *cluster.Snapshot, t *cluster.Task, declared bool, now time.Time) time.Time {
 	svc, state, cause := snap.Service(t.ServiceID), t.Status.State, statuscode.CauseOf(t)
-	reported := wallclock.Past(tasktime.Reported(t), now)
+	reported := wallclock.Past(t.ReportedAt(), now)
 	failedCheck := cause == cluster.CauseBadResponse || cause == cluster.CauseReadyTimeout
 	isStuck := state == swarm.TaskStatePending && t.Status.Err != "" && cause != cluster.CauseVolumeMoving ||
 		state == swarm.TaskStateReady && IsPaused(svc.UpdateStatus) || t.StartAfter.Sub(t.CreatedAt) >= periodicDelay
@@ -115,7 +113,7 @@ func startEnd(snap *cluster.Snapshot, t *cluster.Task, declared bool, now time.T
 
 // StartTimeout returns the service's ready timeout, or the default if that is off.
 func StartTimeout(svc *cluster.Service) time.Duration {
-	return cmp.Or(settings.ReadyTimeoutOf(svc.Spec.Labels), tasktime.DefaultReadyTimeout)
+	return cmp.Or(settings.ReadyTimeoutOf(svc.Spec.Labels), cluster.DefaultReadyTimeout)
 }
 
 // passedCheck reports whether a task runs because its node has seen it work.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -135,7 +134,7 @@ func (r evaluation) keepsCrashing(t swarm.Task) bool {
 	if len(crashes) < maxCrashes {
 		return r.hasUncountedCrashes(t, written)
 	}
-	last := tasktime.Reported(crashes[len(crashes)-1])
+	last := crashes[len(crashes)-1].ReportedAt()
 	return r.Now.Sub(last) <= reactionTime && last.Sub(written) >= crashGrace
 }
 
@@ -144,7 +143,7 @@ func (r evaluation) keepsCrashing(t swarm.Task) bool {
 func (r evaluation) keepsExiting(t swarm.Task) bool {
 	svc, exits := r.Service, 0
 	for _, old := range r.slots[SlotIn(svc, t)] {
-		isRecent := r.Now.Sub(tasktime.Reported(old)) < crashWindow
+		isRecent := r.Now.Sub(old.ReportedAt()) < crashWindow
 		if isRecent && old.Status.State == swarm.TaskStateComplete && EndedEarly(old.Task) {
 			exits++
 		}
@@ -234,7 +233,7 @@ func (r evaluation) isBlocked(current []swarm.Task) bool {
 func (r evaluation) stopGracePeriod() (longest time.Duration) {
 	for _, t := range slices.Concat(r.Tasks, r.Outdated, r.Stopped) {
 		if statuscode.CauseOf(t) == cluster.CauseStopping {
-			longest = max(longest, tasktime.LongestGrace(t.Spec.ContainerSpec))
+			longest = max(longest, cluster.LongestGrace(t.Spec.ContainerSpec))
 		}
 	}
 	svc := r.Service

@@ -8,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
@@ -35,7 +34,7 @@ type History struct {
 
 // History applies the rule to the tasks of one replica that have one version.
 func (c CrashRule) History(tasks []*cluster.Task) (h History) {
-	byAge := func(a, b *cluster.Task) int { return tasktime.Compare(&a.Task, &b.Task) }
+	byAge := func(a, b *cluster.Task) int { return wallclock.CompareTasks(&a.Task, &b.Task) }
 	for _, t := range slices.SortedStableFunc(slices.Values(tasks), byAge) {
 		switch c.Exit(t, Uptime(t, nil)) {
 		case Finished:
@@ -59,7 +58,7 @@ func (h History) RecentCrashes(now time.Time) []*cluster.Task {
 
 func (h History) crashesSince(since, now time.Time) []*cluster.Task {
 	return slices.DeleteFunc(slices.Clone(h.Crashes), func(t *cluster.Task) bool {
-		return wallclock.Past(tasktime.Reported(t), now).Before(since)
+		return wallclock.Past(t.ReportedAt(), now).Before(since)
 	})
 }
 
@@ -91,6 +90,6 @@ func WhyEnded(t *cluster.Task) string { return cmp.Or(t.Status.Err, "exit code 0
 // WithLeaderTime returns a task whose status has the time at which the leader stored it.
 func WithLeaderTime(t *cluster.Task) swarm.Task {
 	view := t.Task
-	view.Status.Timestamp = tasktime.Reported(t)
+	view.Status.Timestamp = t.ReportedAt()
 	return view
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
@@ -28,7 +27,7 @@ func IsMigration(snap *cluster.Snapshot, svc *cluster.Service) bool {
 	}
 	var history []*cluster.Release
 	for r := range snap.Releases() {
-		if r.Stack == svc.Spec.Labels[stacklabel.Key] {
+		if r.Stack == svc.Spec.Labels[cluster.LabelStack] {
 			history = append(history, r)
 		}
 	}
@@ -102,18 +101,18 @@ func ExitOverdue(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, 
 	if wallclock.Age(t.CreatedAt, now) < max(longestStart, StartTimeout(svc)) || !Migrating(snap, svc, t, now) {
 		return false
 	}
-	return svc.JobStatus == nil && !DependsOnExit(NewestRelease(snap, svc.Spec.Labels[stacklabel.Key]), svc.Spec.Name)
+	return svc.JobStatus == nil && !DependsOnExit(NewestRelease(snap, svc.Spec.Labels[cluster.LabelStack]), svc.Spec.Name)
 }
 
 // RunningMigration returns the name of another service of the stack that is running a migration, or "".
 func RunningMigration(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) string {
-	release := NewestRelease(snap, svc.Spec.Labels[stacklabel.Key])
+	release := NewestRelease(snap, svc.Spec.Labels[cluster.LabelStack])
 	if release.ID == "" { // Docker's commands keep Swarm's semantics
 		return ""
 	}
 	began := changeBegan(snap, svc)
 	for peer := range snap.Services() {
-		if peer.ID == svc.ID || peer.Spec.Labels[stacklabel.Key] != release.Stack {
+		if peer.ID == svc.ID || peer.Spec.Labels[cluster.LabelStack] != release.Stack {
 			continue
 		}
 		for t := range snap.TasksOfService(peer.ID) {
@@ -150,7 +149,7 @@ func changeBegan(snap *cluster.Snapshot, svc *cluster.Service) time.Time {
 	}
 	for r := range snap.Releases() {
 		hadEnded := !IsUnderWay(r) && r.UpdatedAt.Before(started)
-		if r.Stack == svc.Spec.Labels[stacklabel.Key] && !r.CreatedAt.After(started) && !hadEnded {
+		if r.Stack == svc.Spec.Labels[cluster.LabelStack] && !r.CreatedAt.After(started) && !hadEnded {
 			return r.CreatedAt
 		}
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -18,7 +17,7 @@ import (
 
 // Monitor returns how long a replica must have run to be steady.
 func Monitor(svc swarm.Service) time.Duration {
-	return cmp.Or(cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, tasktime.DefaultMonitor)
+	return cmp.Or(cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, cluster.DefaultMonitor)
 }
 
 // domainsChanged reports whether the last change of a service has changed its domains. That replaces no task, so the

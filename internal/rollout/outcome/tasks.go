@@ -9,7 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 // This file has the predicates on tasks by which rollouts are evaluated. In an update, a node keeps a new task STARTING
@@ -37,7 +37,7 @@ func NewestBySlot(tasks []swarm.Task) []swarm.Task {
 	newest := make(map[string]swarm.Task)
 	for _, t := range tasks {
 		slot := SlotOf(t)
-		if old, ok := newest[slot]; !ok || tasktime.Compare(&old, &t) < 0 {
+		if old, ok := newest[slot]; !ok || wallclock.CompareTasks(&old, &t) < 0 {
 			newest[slot] = t
 		}
 	}
@@ -160,7 +160,7 @@ func Current(svc swarm.Service, tasks []swarm.Task) (current []swarm.Task) {
 		slot := SlotIn(svc, t)
 		old, ok := bySlot[slot]
 		better := !ok || isWanted(t) && !isWanted(old) ||
-			isWanted(t) == isWanted(old) && tasktime.Compare(&old, &t) < 0
+			isWanted(t) == isWanted(old) && wallclock.CompareTasks(&old, &t) < 0
 		if better && !IsObsolete(svc, t) {
 			bySlot[slot] = t
 		}

@@ -6,7 +6,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
 
 // This file measures how long a task has run. Both ends are taken from its node's clock. The times at which reports are
@@ -65,9 +64,9 @@ func guessUptime(t, replaced *cluster.Task) time.Duration {
 	}
 	start := dueAt(t)
 	if replaced != nil { // an update stops it only when t has its image
-		start = later(start, tasktime.Reported(replaced))
+		start = later(start, replaced.ReportedAt())
 	}
-	return max(tasktime.Reported(t).Sub(start), 0)
+	return max(t.ReportedAt().Sub(start), 0)
 }
 
 // dueAt returns from when on a task was allowed to start, by the leader's clock.

@@ -18,7 +18,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
-	"github.com/miniswarm/miniswarm/internal/network/pathprefix"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
@@ -89,12 +88,12 @@ func getPage(
 	for _, dial := range replicas {
 		req := newRequest(ctx, http.MethodGet, *page)
 		if strip != "" {
-			rest, ok := pathprefix.Strip(page.EscapedPath(), strip)
+			rest, ok := domain.StripPath(page.EscapedPath(), strip)
 			if !ok {
 				return http.StatusBadRequest, ""
 			}
 			req.URL.Opaque = rest // it is sent as it is
-			req.Header.Set("X-Forwarded-Prefix", pathprefix.Escape(strip))
+			req.Header.Set("X-Forwarded-Prefix", domain.EscapePath(strip))
 		}
 		req.Header.Set("Accept", "text/html,*/*")
 		for _, cookie := range jar.Cookies(page) {

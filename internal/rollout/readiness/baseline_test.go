@@ -13,7 +13,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -130,7 +129,7 @@ func asMembers(s *scene) {
 			member.ID, t.ServiceID = t.ID, t.ID
 			s.others = append(s.others, member)
 		}
-		member.Spec.Name, member.Spec.Labels[stacklabel.Key] = fmt.Sprint("shop_zoo", i), "shop"
+		member.Spec.Name, member.Spec.Labels[cluster.LabelStack] = fmt.Sprint("shop_zoo", i), "shop"
 		member.Spec.Mode.Replicated = &swarm.ReplicatedService{}
 		member.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: "volume", Source: t.ID, Target: "/data"}}
 	}

@@ -20,9 +20,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -94,7 +92,7 @@ func MayLackDependency(snap *cluster.Snapshot, svc *cluster.Service, now time.Ti
 // MayReject reports whether a replica that keeps returning errors may fail before the ready timeout. It may not if the
 // user has raised that for a slow start.
 func MayReject(svc *cluster.Service) bool {
-	return settings.ReadyTimeoutOf(svc.Spec.Labels) <= tasktime.DefaultReadyTimeout
+	return settings.ReadyTimeoutOf(svc.Spec.Labels) <= cluster.DefaultReadyTimeout
 }
 
 // HasRecovered reports whether the late replica that has paused an update has become ready, and no old one is left.
@@ -138,7 +136,7 @@ func HealthTimeout(snap *cluster.Snapshot, svc *cluster.Service) time.Duration {
 		return outcome.NoHealthTimeout
 	}
 	for r := range snap.Releases() {
-		if r.Stack == svc.Spec.Labels[stacklabel.Key] {
+		if r.Stack == svc.Spec.Labels[cluster.LabelStack] {
 			return settings.ReadyTimeoutOf(svc.Spec.Labels)
 		}
 	}
@@ -150,7 +148,7 @@ func goesBack(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) boo
 	if u := svc.UpdateStatus.State; u == swarm.UpdateStateRollbackStarted || u == swarm.UpdateStateRollbackPaused {
 		return true
 	}
-	newest := outcome.NewestRelease(snap, svc.Spec.Labels[stacklabel.Key])
+	newest := outcome.NewestRelease(snap, svc.Spec.Labels[cluster.LabelStack])
 	restores := func(spec swarm.ServiceSpec) bool {
 		different, _ := t.Differs(&cluster.Service{Service: swarm.Service{Spec: spec}})
 		return spec.Name == svc.Spec.Name && !different

@@ -10,7 +10,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -145,7 +144,7 @@ func TestWhichUpdatesAreRollbacks(t *testing.T) {
 			[]cluster.Object{release("shop", 3, 1, out, 1), release("shop", 4, 0, cluster.ReleaseDeploying, 1)}, false},
 	} {
 		svc := version(1, "80")
-		svc.UpdateStatus.State, svc.Spec.Labels[stacklabel.Key] = c.state, "shop"
+		svc.UpdateStatus.State, svc.Spec.Labels[cluster.LabelStack] = c.state, "shop"
 		snap := snapshot(append(c.history, readyNode(), task("old", version(2, "80"), swarm.TaskStateRunning))...)
 		got, _ := readiness.Of(snap, svc, task("new", svc, swarm.TaskStateAssigned), nil)
 		if got.Rollback != c.rollback || !got.Pending {

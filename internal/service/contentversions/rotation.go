@@ -17,7 +17,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 // kinds are the kinds of objects that have versions.
@@ -55,7 +54,7 @@ func (v Version) Object() cluster.Object {
 }
 
 // Stack returns the name of the stack that the version belongs to, or "".
-func (v Version) Stack() string { return v.Spec.Labels[stacklabel.Key] }
+func (v Version) Stack() string { return v.Spec.Labels[cluster.LabelStack] }
 
 // Named yields all versions of a secret or config.
 func Named(snap *cluster.Snapshot, k cluster.Kind, name string) iter.Seq[Version] {
@@ -81,7 +80,7 @@ func Current(snap *cluster.Snapshot, k cluster.Kind, name string) (v Version, ok
 // NameInStack returns the secret or config that a name means in the labels of a service: the stack's own if the service
 // is in a stack that has one.
 func NameInStack(snap *cluster.Snapshot, k cluster.Kind, name string, labels map[string]string) string {
-	if stack := labels[stacklabel.Key]; stack != "" {
+	if stack := labels[cluster.LabelStack]; stack != "" {
 		if v, ok := Current(snap, k, stack+"_"+name); ok && cmp.Or(v.Stack(), stack) == stack {
 			return stack + "_" + name
 		}

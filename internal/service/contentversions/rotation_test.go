@@ -9,7 +9,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 // world has the secret or config "key". The id of a version is its content.
@@ -34,7 +33,7 @@ func (w world) commit(changes ...cluster.Change) {
 
 func (w world) set(stack, content string) {
 	w.t.Helper()
-	meta := swarm.Annotations{Name: "key", Labels: map[string]string{stacklabel.Key: stack}}
+	meta := swarm.Annotations{Name: "key", Labels: map[string]string{cluster.LabelStack: stack}}
 	v := WithContent(w.Snapshot(), w.kind, swarm.ConfigSpec{Annotations: meta, Data: []byte(content)})
 	if v.ID == "" {
 		v.ID = content // a second object for the same content would conflict

@@ -15,7 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
@@ -29,7 +29,7 @@ type Store struct {
 	dir     string // exists only while it has files
 	space   func(dir string) (diskspace.Space, error)
 	limits  atomic.Pointer[protocol.LogKeeping] // nil until a leader has sent them
-	changed wakeup.Signal
+	changed pacing.Signal
 
 	mu      sync.Mutex // is held while files are changed, and guards the fields below
 	clock   wallclock.Watch
@@ -40,7 +40,7 @@ type Store struct {
 // New returns the store in dir, whose parent must exist. It saves and removes nothing before [Store.SetLimits].
 func New(dir string) *Store {
 	return &Store{
-		dir: dir, space: diskspace.Of, changed: wakeup.New(), loops: loops{}, filling: map[fileKey]*openFile{},
+		dir: dir, space: diskspace.Of, changed: pacing.NewSignal(), loops: loops{}, filling: map[fileKey]*openFile{},
 	}
 }
 

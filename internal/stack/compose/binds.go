@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"github.com/miniswarm/miniswarm/internal/base/localpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 )
 
 // This file recovers how a bind mount was written in the Compose files, which its spec no longer shows. 'stack deploy'
@@ -38,12 +38,12 @@ func (s *Stack) Bind(key string, m mount.Mount) (b Bind) {
 	home, _ := os.UserHomeDir() // without one, it leaves ~ as it is
 	for _, p := range s.places["services."+key] {
 		item, isVolume := strings.CutPrefix(p.path, "services."+key+".volumes.")
-		written, isSource := localpath.ForNode(s.system, p.value), strings.HasSuffix(item, ".source")
+		written, isSource := pathname.ForNode(s.system, p.value), strings.HasSuffix(item, ".source")
 		if !strings.Contains(item, ".") {
 			written, _, isSource = strings.Cut(written, ":")
 		}
 		if rest, ok := strings.CutPrefix(written, "~"); ok {
-			written = localpath.ForNode(s.system, home) + "/" + rest
+			written = pathname.ForNode(s.system, home) + "/" + rest
 		}
 		switch written = path.Clean(written); {
 		case !isVolume || !isSource:

@@ -16,7 +16,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"github.com/miniswarm/miniswarm/internal/network/bridgeoptions"
+	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
@@ -114,7 +114,7 @@ func (c *service) noteExternalAccess() {
 // checkNetworkOptions refuses the options with which a bridge network would confine the service.
 func (c *service) checkNetworkOptions() {
 	for _, key := range sortedKeys(c.networksOrDefault()) {
-		if name, advice := bridgeoptions.Confining(c.stack.networks[key].DriverOpts); name != "" {
+		if name, advice := nodenetwork.ConfiningOption(c.stack.networks[key].DriverOpts); name != "" {
 			c.fail(c.stack.find("networks", key, "driver_opts", name),
 				"networks of the cluster do not have this option, and %s: %s", wouldBeMoreOpen, advice)
 		}

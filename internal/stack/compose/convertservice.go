@@ -16,7 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/template"
-	"github.com/miniswarm/miniswarm/internal/base/localpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 )
 
 const defaultNetwork = "default"
@@ -151,7 +151,7 @@ func (c *converter) mount(v model.ServiceVolumeConfig) mount.Mount {
 		ReadOnly: v.ReadOnly, Consistency: mount.Consistency(v.Consistency),
 	}
 	if m.Type == mount.TypeBind {
-		m.Source = localpath.ForNode(c.stack.system, v.Source)
+		m.Source = pathname.ForNode(c.stack.system, v.Source)
 	}
 	at := func() place {
 		p := c.item("volumes", v.Target)

@@ -9,13 +9,13 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // The labels by which Docker's commands know a stack.
 const (
 	// LabelStack has the name of the stack that an object belongs to.
-	LabelStack = stacklabel.Key
+	LabelStack = cluster.LabelStack
 	// LabelImage has the image of a service as the files name it, without the digest that a deployment adds.
 	LabelImage = "com.docker.stack.image"
 )

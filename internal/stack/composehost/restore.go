@@ -12,10 +12,10 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/image/imagename"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 )
 
@@ -99,7 +99,7 @@ func (h Host) restore(ctx context.Context, r record, p *api.RestoredProject, req
 
 // checkEnded asks the engine, because the leader gives up on the tasks of a node that was down.
 func (h Host) checkEnded(ctx context.Context, stack string) error {
-	all, err := h.Engine.List(ctx, stacklabel.Key, stack)
+	all, err := h.Engine.List(ctx, cluster.LabelStack, stack)
 	for _, c := range all {
 		if c.State == container.StateRunning || c.State == container.StatePaused {
 			return fmt.Errorf("container %.12s of the stack is still running", c.ID)
@@ -140,7 +140,7 @@ func (was *recordedContainer) imageWarnings(c api.ComposeContainer) []string {
 	how := fmt.Sprintf("with another image (%s)", was.OtherImage)
 	if was.OtherImage == "" {
 		how = "on another node, perhaps with another image"
-	} else if imagename.Short(was.OtherImage) == imagename.Short(c.Image) {
+	} else if imageref.Short(was.OtherImage) == imageref.Short(c.Image) {
 		how = "with another version of the image"
 	}
 	warning := fmt.Sprintf("Warning: the stack ran %s %s than container %s has (%s). If that has converted the data, "+

@@ -11,7 +11,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/job/jobs"
@@ -30,9 +29,9 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service) Check {
 	if svc.DomainCheck != nil {
 		c.Expected = svc.DomainCheck.Expected
 	}
-	stack := svc.Spec.Labels[stacklabel.Key]
+	stack := svc.Spec.Labels[cluster.LabelStack]
 	for other := range snap.Services() {
-		if stack != "" && other.ID != svc.ID && other.Spec.Labels[stacklabel.Key] == stack {
+		if stack != "" && other.ID != svc.ID && other.Spec.Labels[cluster.LabelStack] == stack {
 			c.Services = append(c.Services, other)
 		}
 	}
@@ -86,7 +85,7 @@ func expectUpdate(snap *cluster.Snapshot, old, next *cluster.Service, before map
 
 // isActive reports whether a service has a check, and no release is under way. A release has its own check.
 func isActive(snap *cluster.Snapshot, svc *cluster.Service) bool {
-	return svc.DomainCheck != nil && !outcome.IsUnderWay(outcome.NewestRelease(snap, svc.Spec.Labels[stacklabel.Key]))
+	return svc.DomainCheck != nil && !outcome.IsUnderWay(outcome.NewestRelease(snap, svc.Spec.Labels[cluster.LabelStack]))
 }
 
 // IsPending reports whether the result of a service's update still depends on its check.

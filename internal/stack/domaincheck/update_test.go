@@ -8,7 +8,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
@@ -24,7 +23,7 @@ type shop struct {
 func newShop(t *testing.T, failureAction string) *shop {
 	service := func(name string) *cluster.Service {
 		svc := &cluster.Service{}
-		svc.ID, svc.Spec.Name, svc.Spec.Labels = name, name, map[string]string{stacklabel.Key: "shop"}
+		svc.ID, svc.Spec.Name, svc.Spec.Labels = name, name, map[string]string{cluster.LabelStack: "shop"}
 		svc.Spec.UpdateConfig = &swarm.UpdateConfig{FailureAction: failureAction}
 		image("app:1")(&svc.Spec)
 		return svc

@@ -11,9 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -193,7 +191,7 @@ func servicesOf(snap *cluster.Snapshot, specs []swarm.ServiceSpec) []*cluster.Se
 
 func compareNames(a, b *cluster.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) }
 
-func stackOf(s *cluster.Service) string { return s.Spec.Labels[stacklabel.Key] }
+func stackOf(s *cluster.Service) string { return s.Spec.Labels[cluster.LabelStack] }
 
 // form gives the members of a candidate their label, or else forms what it can of its parts.
 func (a *assigner) form(c candidate) {
@@ -241,7 +239,7 @@ func (a *assigner) join(m *member, g volumeplace.Group, node string) {
 	if why := apart(a.snap, m.ID, node); why != "" && len(m.volumes)+len(m.paths) == 0 {
 		if volume := writtenVolume(a.snap, m.ID, node); m.was.Name == "" && volume != "" {
 			a.warn(m, "%s, and stays there with its anonymous volumes and writable files; to join its %s, run "+
-				"'miniswarm volume move %s %s' and deploy again", why, g, volume, nodename.In(a.snap, node))
+				"'miniswarm volume move %s %s' and deploy again", why, g, volume, a.snap.NodeName(node))
 			return
 		}
 		a.warn(m, "%s; it joins its %s at its next update or restart; "+
@@ -305,7 +303,7 @@ func (a *assigner) groupOf(c candidate, node string) volumeplace.Group {
 func apart(snap *cluster.Snapshot, serviceID, node string) string {
 	for t := range snap.TasksOfService(serviceID) {
 		if t.Running() && node != "" && t.NodeID != node {
-			return fmt.Sprintf("runs on %s instead of %s", nodename.In(snap, t.NodeID), nodename.In(snap, node))
+			return fmt.Sprintf("runs on %s instead of %s", snap.NodeName(t.NodeID), snap.NodeName(node))
 		}
 	}
 	return ""
@@ -323,7 +321,7 @@ func (a *assigner) refuse(service, format string, args ...any) {
 func (a *assigner) names(nodes []string) string {
 	var names []string
 	for _, id := range nodes {
-		names = append(names, nodename.In(a.snap, id))
+		names = append(names, a.snap.NodeName(id))
 	}
 	return list(names)
 }
@@ -332,5 +330,5 @@ func (a *assigner) names(nodes []string) string {
 func list(items []string) string {
 	const maxNamed = 6
 	items = slices.Compact(slices.SortedFunc(slices.Values(items), scheduler.CompareNames))
-	return plural.FirstFew(items, maxNamed)
+	return humanize.FirstFew(items, maxNamed)
 }

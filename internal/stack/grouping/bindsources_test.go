@@ -8,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -31,7 +30,7 @@ func TestReplicasAvoidNodesWithoutTheirPaths(t *testing.T) {
 	w.write(parse("web dir=/a/ replicas=4"))
 	w.write(parse("each dir=/a global"))
 	w.write(parse("none dir=/none replicas=3"))
-	w.write(parse("docker dir=/a replicas=3 " + stacklabel.Key + "=other"))
+	w.write(parse("docker dir=/a replicas=3 " + cluster.LabelStack + "=other"))
 	w.expect("docker:123 each:123 none:123 web:2233")
 	w.says(w.drainWarnings("node2"), "")
 	w.Fail(w.node("node3"))
@@ -142,7 +141,7 @@ func TestReplicasAvoidNodesWithoutTheirExternalVolume(t *testing.T) {
 
 	w = newWorld(t)
 	w.reportNFS("node2")
-	w.write(parse("docker external=nfs replicas=3 " + stacklabel.Key + "=other"))
+	w.write(parse("docker external=nfs replicas=3 " + cluster.LabelStack + "=other"))
 	w.expect("docker:123")
 }
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -98,5 +98,5 @@ func supersedes(t, other *cluster.Task) bool {
 	if other == nil || t.Running() {
 		return true
 	}
-	return !other.Running() && tasktime.Compare(&t.Task, &other.Task) > 0
+	return !other.Running() && wallclock.CompareTasks(&t.Task, &other.Task) > 0
 }

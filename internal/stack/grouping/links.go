@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -28,7 +28,7 @@ func sharedData(a, b *member) string {
 	for _, x := range a.paths {
 		for _, y := range b.paths {
 			outer, inner := min(x, y), max(x, y)
-			if subpath.Within(inner, outer) {
+			if pathname.Within(inner, outer) {
 				return "directory " + outer
 			}
 		}

@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -84,7 +83,7 @@ func hasUnknownCapacity(n *cluster.Node) bool { return n == nil || n.EngineGone(
 func dataOf(snap *cluster.Snapshot, ix *volumeplace.Index, c candidate) (nodes []string, where string) {
 	var items []string
 	add := func(what, node string) {
-		nodes, items = append(nodes, node), append(items, what+" on "+nodename.In(snap, node))
+		nodes, items = append(nodes, node), append(items, what+" on "+snap.NodeName(node))
 	}
 	for _, m := range c.members {
 		for _, p := range ix.DataOf(snap, m.Service) {

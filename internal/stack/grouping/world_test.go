@@ -16,7 +16,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -73,7 +72,7 @@ func (w *world) setAvailability(name string, a swarm.NodeAvailability) {
 func parse(text string) (spec swarm.ServiceSpec) {
 	words := strings.Fields(text)
 	c, p := &swarm.ContainerSpec{Image: strings.TrimRight(words[0], "123") + "-image:1"}, &swarm.Placement{}
-	spec.Name, spec.Labels = words[0], map[string]string{stacklabel.Key: "s"}
+	spec.Name, spec.Labels = words[0], map[string]string{cluster.LabelStack: "s"}
 	spec.TaskTemplate.ContainerSpec, spec.TaskTemplate.Placement = c, p
 	add := func(kind mount.Type, source string) {
 		c.Mounts = append(c.Mounts, mount.Mount{Type: kind, Source: source, Target: fmt.Sprint("/", len(c.Mounts))})

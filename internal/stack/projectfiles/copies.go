@@ -13,7 +13,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
-	"github.com/miniswarm/miniswarm/internal/base/localpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 )
 
 // This file compares the copies of a source on different machines.
@@ -46,7 +46,7 @@ func TreeDigest(source string) string {
 // files are added or deleted. It skips what it cannot read, and gives up on a huge source.
 func modifiedSince(source string, since time.Time, withDirectories bool) (paths []string) {
 	const maxPaths, maxVisits = 100, 5 * MaxEntries
-	root, err := filepath.EvalSymlinks(localpath.Local(runtime.GOOS, source))
+	root, err := filepath.EvalSymlinks(pathname.Local(runtime.GOOS, source))
 	if err != nil {
 		return nil
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
@@ -348,5 +348,5 @@ func names(nodes []*api.NodeSources) string {
 	for _, n := range nodes {
 		list = append(list, n.Name)
 	}
-	return plural.FirstFew(list, maxNames)
+	return humanize.FirstFew(list, maxNames)
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
@@ -90,7 +90,7 @@ func (p *Plan) entryFor(root string) *cluster.HostData {
 	}
 	h.ReadOnly = true
 	for _, b := range p.binds {
-		if subpath.Within(b.Source, root) {
+		if pathname.Within(b.Source, root) {
 			h.ReadOnly = h.ReadOnly && !p.isWritten(b)
 		}
 	}
@@ -113,7 +113,7 @@ func deployedEntries(deployed map[string]swarm.Service) map[string]*cluster.Host
 // sizeOf returns the largest size of a path on the nodes whose services may mount it.
 func (p *Plan) sizeOf(root string) (bytes int64, isLarge bool) {
 	for _, b := range p.binds {
-		if !subpath.Within(b.Source, root) {
+		if !pathname.Within(b.Source, root) {
 			continue
 		}
 		for _, n := range p.holdersOf(b).have {
@@ -170,7 +170,7 @@ func (p *Plan) backupLine(d decision) string {
 		return ""
 	}
 	bytes, isLarge := p.sizeOf(d.Source)
-	size := bytesize.Text(bytes)
+	size := humanize.Bytes(bytes)
 	if isLarge {
 		size = "at least " + size
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/stack/grouping"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
@@ -60,7 +60,7 @@ func (x *decider) movedPart(b *bind) string {
 // isWritten reports whether a service of the stack can write to a file or directory.
 func (x *decider) isWritten(b *bind) bool {
 	return x.isData(b) || slices.ContainsFunc(x.binds, func(w *bind) bool {
-		return !w.ReadOnly && subpath.Within(b.Source, w.Source) && x.overlap(b.Source, w.Source)
+		return !w.ReadOnly && pathname.Within(b.Source, w.Source) && x.overlap(b.Source, w.Source)
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/localpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 )
 
 // This file packs the source of a bind mount, a file or directory on the user's machine, into a reproducible tar
@@ -64,7 +64,7 @@ type Local struct {
 // Inspect looks at a source. It reads only the header of a single file, and stops at the limits. Unless the source may
 // be sent, it does not look into it. covered is as for [Pack].
 func Inspect(source string, maySend bool, covered ...string) Local {
-	info, err := os.Stat(localpath.Local(runtime.GOOS, source))
+	info, err := os.Stat(pathname.Local(runtime.GOOS, source))
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		return Local{}
@@ -80,7 +80,7 @@ func Inspect(source string, maySend bool, covered ...string) Local {
 	if !maySend {
 		return local
 	}
-	local.SQLite = local.Kind == File && HasSQLiteHeader(localpath.Local(runtime.GOOS, source))
+	local.SQLite = local.Kind == File && HasSQLiteHeader(pathname.Local(runtime.GOOS, source))
 	hasContent := false
 	local.Err = walk(runtime.GOOS, source, covered, withinLimits(func(h *tar.Header, _ io.Reader) error {
 		hasContent = hasContent || h.Typeflag != tar.TypeDir && !slices.Contains(placeholders, filepath.Base(h.Name))
@@ -156,7 +156,7 @@ func withinLimits(visit visitor) visitor {
 
 // walk visits the entries of a source in the order of their names.
 func walk(system, source string, covered []string, visit visitor) error {
-	root, err := filepath.EvalSymlinks(localpath.Local(runtime.GOOS, source))
+	root, err := filepath.EvalSymlinks(pathname.Local(runtime.GOOS, source))
 	if err != nil {
 		return err
 	}
@@ -192,7 +192,7 @@ func walk(system, source string, covered []string, visit visitor) error {
 			if h.Linkname, err = os.Readlink(name); err != nil {
 				return err
 			}
-			h.Linkname = localpath.ForNode(system, h.Linkname)
+			h.Linkname = pathname.ForNode(system, h.Linkname)
 			return visit(h, nil)
 		case tar.TypeReg:
 			f, err := os.Open(name)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
@@ -15,17 +15,17 @@ import (
 
 // isBelow reports whether a clean path is inside a directory.
 func isBelow(p, directory string) bool {
-	return p != directory && subpath.Within(p, directory)
+	return p != directory && pathname.Within(p, directory)
 }
 
 // inside reports whether a source is the project's directory, or in it.
 func (p *Project) inside(source string) bool {
-	return p.Dir != "/" && subpath.Within(source, p.Dir)
+	return p.Dir != "/" && pathname.Within(source, p.Dir)
 }
 
 // isWhole reports whether a source has the whole project in it. Such a mount is there for the code or for the machine,
 // so the other sources in it are decided by themselves.
-func (p *Project) isWhole(source string) bool { return subpath.Within(p.Dir, source) }
+func (p *Project) isWhole(source string) bool { return pathname.Within(p.Dir, source) }
 
 // relative returns a source as a file in the project's directory would name it.
 func (p *Project) relative(source string) string {

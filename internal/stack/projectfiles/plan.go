@@ -10,7 +10,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
@@ -169,7 +168,7 @@ func (p *Plan) Apply(ids map[string]string) {
 // the replica stays on that node.
 func (p *Plan) directoryOptions(d decision) *mount.VolumeOptions {
 	return &mount.VolumeOptions{
-		NoCopy: true, Labels: map[string]string{stacklabel.Key: p.Stack, cluster.LabelCreateFolder: "true"},
+		NoCopy: true, Labels: map[string]string{cluster.LabelStack: p.Stack, cluster.LabelCreateFolder: "true"},
 		DriverConfig: &mount.Driver{
 			Name: "local", Options: map[string]string{"type": "none", "o": "bind", "device": d.Source},
 		},
@@ -187,7 +186,7 @@ func (p *Plan) mayLackAccess(d decision) bool {
 
 // seedOptions describes a volume. Without a seed it is an ordinary one, which gets its owner from the image.
 func (p *Plan) seedOptions(d decision, seed string) *mount.VolumeOptions {
-	o := &mount.VolumeOptions{Labels: map[string]string{stacklabel.Key: p.Stack}}
+	o := &mount.VolumeOptions{Labels: map[string]string{cluster.LabelStack: p.Stack}}
 	if o.Subpath = strings.TrimPrefix(d.Source[len(d.root):], "/"); seed != "" || o.Subpath != "" {
 		o.NoCopy, o.Labels[cluster.LabelSeed] = true, seed
 	} else if p.mayLackAccess(d) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -94,8 +94,8 @@ func (p *Project) Covered(source string) (covered []string) {
 	for _, h := range hidden {
 		if !slices.ContainsFunc(p.binds, func(b *bind) bool {
 			shares := b.Source == source || isBelow(b.Source, source) && !p.isWhole(source)
-			covers := slices.ContainsFunc(b.covered(), func(c string) bool { return subpath.Within(h, c) })
-			return shares && (subpath.Within(b.Source, h) || isBelow(h, b.Source) && !covers)
+			covers := slices.ContainsFunc(b.covered(), func(c string) bool { return pathname.Within(h, c) })
+			return shares && (pathname.Within(b.Source, h) || isBelow(h, b.Source) && !covers)
 		}) {
 			covered = append(covered, strings.TrimPrefix(h[len(source):], "/"))
 		}

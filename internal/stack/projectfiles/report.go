@@ -7,7 +7,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/stack/grouping"
 )
 
@@ -125,7 +125,7 @@ func (p *Plan) shown(b *bind) string {
 }
 
 func (p *Plan) outcome(d decision) string {
-	switch size := bytesize.Text(d.local.Bytes); {
+	switch size := humanize.Bytes(d.local.Bytes); {
 	case d.fate == skipped:
 		return "is not mounted, because it does not exist on " + names(p.holdersOf(d.bind).lack) +
 			"; to set the time zone, mount /etc/localtime or set TZ"
@@ -179,7 +179,7 @@ func (p *Plan) volumeOutcome(d decision) string {
 		return "is volume " + name + ", which no node has now"
 	case d.local.Kind == Directory:
 		return fmt.Sprintf("becomes volume %s, with a copy of the directory (%s); if no task writes to it, add :ro",
-			name, bytesize.Text(d.local.Bytes))
+			name, humanize.Bytes(d.local.Bytes))
 	}
 	return "becomes the new volume " + name
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/stack/domaincheck"
@@ -46,7 +45,7 @@ func (s *shop) must(err error) {
 
 func service(key, image string, edits ...func(*swarm.ServiceSpec)) swarm.ServiceSpec {
 	spec := swarm.ServiceSpec{
-		Annotations:  swarm.Annotations{Name: "shop_" + key, Labels: map[string]string{stacklabel.Key: "shop"}},
+		Annotations:  swarm.Annotations{Name: "shop_" + key, Labels: map[string]string{cluster.LabelStack: "shop"}},
 		TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: image}},
 	}
 	for _, edit := range edits {

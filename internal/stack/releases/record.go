@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
-	"github.com/miniswarm/miniswarm/internal/image/imagename"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/internal/job/jobs"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -311,7 +311,7 @@ func (s *Stack) capture(r *cluster.Release) {
 			spec = s.failedSpec(svc, r, asked)
 		}
 		r.Services = append(r.Services, spec)
-		if svc.RegistryAuth != "" && imagename.SameRegistry(&spec, &svc.Spec) {
+		if svc.RegistryAuth != "" && imageref.SameRegistry(&spec, &svc.Spec) {
 			r.Logins[spec.Name] = svc.RegistryAuth
 		}
 		for _, a := range spec.TaskTemplate.Networks {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -86,7 +85,7 @@ func (s *Stack) hasExited(r *cluster.Release, version *cluster.Service) bool {
 	for t := range s.snap.TasksOfService(svc.ID) {
 		state := t.Status.State
 		hasEnded := state == swarm.TaskStateComplete || state == swarm.TaskStateFailed || slices.Contains(givenUp, t)
-		inTime := tasktime.Reported(t).Sub(r.CreatedAt) < longestMigration
+		inTime := t.ReportedAt().Sub(r.CreatedAt) < longestMigration
 		if different, _ := t.Differs(version); !different && hasEnded && inTime {
 			return true
 		}
@@ -109,7 +108,7 @@ func (s *Stack) endedLate(version *cluster.Service) bool {
 		return false
 	}
 	for t := range s.snap.TasksOfService(svc.ID) {
-		isLate := tasktime.Reported(t).Sub(t.CreatedAt) > outcome.StartTimeout(version)
+		isLate := t.ReportedAt().Sub(t.CreatedAt) > outcome.StartTimeout(version)
 		if different, _ := t.Differs(version); !different && cluster.Terminal(t.Status.State) && isLate {
 			return true
 		}
@@ -143,7 +142,7 @@ func (s *Stack) recordRoles() {
 func (s *Stack) runsLong(svc *cluster.Service) bool {
 	timeout := outcome.StartTimeout(svc)
 	for t := range s.snap.TasksOfService(svc.ID) {
-		if t.Running() && wallclock.Age(tasktime.Reported(t), s.now) >= timeout && objects.IsUpToDate(s.snap, svc, t) {
+		if t.Running() && wallclock.Age(t.ReportedAt(), s.now) >= timeout && objects.IsUpToDate(s.snap, svc, t) {
 			return true
 		}
 	}

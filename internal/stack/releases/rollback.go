@@ -15,8 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/image/imagename"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/internal/job/jobs"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
@@ -338,7 +337,7 @@ func (b *rollback) write(spec swarm.ServiceSpec) error {
 		jobs.StartRun(svc) // only a job with a schedule gets here, and it waits for its time
 		b.record(svc, nil, cluster.CreateOf(svc))
 		return nil
-	case old.Spec.Labels[stacklabel.Key] != b.name:
+	case old.Spec.Labels[cluster.LabelStack] != b.name:
 		return errors.New("a service of this name exists, and is not part of the stack")
 	}
 	return b.update(old, spec)
@@ -365,7 +364,7 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	if err := specs.Update(&next, spec, old.Version.Index, specs.Credentials{}); err != nil {
 		return err
 	}
-	if old.RegistryAuth == "" || !imagename.SameRegistry(&old.Spec, &spec) { // otherwise its own login is the newest
+	if old.RegistryAuth == "" || !imageref.SameRegistry(&old.Spec, &spec) { // otherwise its own login is the newest
 		next.RegistryAuth = b.newestLogin(&spec)
 	}
 	// Two services that exchange their ports would each wait for the other to give up its own.
@@ -395,7 +394,7 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 func (b *rollback) newestLogin(spec *swarm.ServiceSpec) string {
 	login := b.to.Logins[spec.Name]
 	consider := func(newer *swarm.ServiceSpec, auth string) {
-		if auth != "" && imagename.SameRegistry(newer, spec) && (login != "" || newer.Name == spec.Name) {
+		if auth != "" && imageref.SameRegistry(newer, spec) && (login != "" || newer.Name == spec.Name) {
 			login = auth
 		}
 	}
@@ -450,7 +449,7 @@ func (b *rollback) network(id string) (string, error) {
 		return b.networks[id], nil
 	case known && n != nil:
 		return n.ID, nil
-	case spec.Labels[stacklabel.Key] != b.name:
+	case spec.Labels[cluster.LabelStack] != b.name:
 		return "", fmt.Errorf("its network %s has been removed, and is not part of the stack: create it again",
 			cmp.Or(spec.Name, id))
 	}

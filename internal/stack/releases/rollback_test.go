@@ -12,7 +12,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
@@ -77,7 +76,7 @@ func TestRollbackAddsAndRemovesServicesAndExchangesPorts(t *testing.T) {
 	back := &cluster.Network{}
 	back.ID, back.Spec = "back1", specs.Network(network.CreateRequest{
 		Name:          "shop_back",
-		CreateOptions: network.CreateOptions{Driver: "overlay", Labels: map[string]string{stacklabel.Key: "shop"}},
+		CreateOptions: network.CreateOptions{Driver: "overlay", Labels: map[string]string{cluster.LabelStack: "shop"}},
 	})
 	s.must(s.Commit(cluster.CreateOf(back)))
 	onBack := func(s *swarm.ServiceSpec) {
@@ -285,7 +284,7 @@ func TestRollbackRestoresOnlyTheStacksSecrets(t *testing.T) {
 		id, spec := s.begin(), service("web", "app:1")
 		for name, stack := range map[string]string{"own": "shop", "shared": ""} {
 			v := contentversions.Version{Kind: cluster.KindSecret, ID: name + version}
-			v.Spec.Name, v.Spec.Labels = name, map[string]string{stacklabel.Key: stack}
+			v.Spec.Name, v.Spec.Labels = name, map[string]string{cluster.LabelStack: stack}
 			s.must(s.Commit(contentversions.MakeCurrent(s.Snapshot(), v)...))
 		}
 		for _, name := range []string{"own", "shared"} {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -40,7 +39,7 @@ func evaluate(snap *cluster.Snapshot, svc *cluster.Service, options outcome.Opti
 	if result.State == outcome.Succeeded || options.Since.IsZero() { // a command for one service sends no time
 		return result
 	}
-	s := Of(snap, svc.Spec.Labels[stacklabel.Key], now)
+	s := Of(snap, svc.Spec.Labels[cluster.LabelStack], now)
 	if r := s.newest(); r != nil && outcome.IsUnderWay(r) {
 		return s.resultIn(r, svc, rollout)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 )
 
@@ -23,7 +22,7 @@ func (s *shop) behave(image string, do simulate.Action, seconds time.Duration) {
 func (s *shop) setStatus(key string, from swarm.TaskState, age time.Duration, to swarm.TaskStatus) {
 	to.Timestamp = s.Now()
 	for t := range s.Snapshot().TasksOfService(s.service(key).ID) {
-		if t.Status.State == from && s.Now().Sub(tasktime.Reported(t)) >= age {
+		if t.Status.State == from && s.Now().Sub(t.ReportedAt()) >= age {
 			s.must(s.Commit(cluster.PatchTask(t.ID, cluster.TaskPatch{Status: &to})))
 		}
 	}

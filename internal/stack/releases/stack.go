@@ -17,7 +17,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/domaincheck"
 )
@@ -77,7 +76,7 @@ func read(snap *cluster.Snapshot, now time.Time, wanted func(stack string) bool)
 		return stacks[name]
 	}
 	for svc := range snap.Services() {
-		if name := svc.Spec.Labels[stacklabel.Key]; wanted(name) {
+		if name := svc.Spec.Labels[cluster.LabelStack]; wanted(name) {
 			s := named(name)
 			s.services = append(s.services, svc)
 		}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
 )
 
@@ -86,7 +86,7 @@ func (v *replicaVolume) borrow(ctx context.Context, m replicaMount, all []contai
 	if seeds, _ := projectmounts.SeedsOf(data); len(seeds) > 0 || !IsEmpty(data) {
 		return false, nil
 	}
-	for _, l := range v.store.loansTo(m.task.ServiceAnnotations.Labels[stacklabel.Key]) {
+	for _, l := range v.store.loansTo(m.task.ServiceAnnotations.Labels[cluster.LabelStack]) {
 		dir, lenders := filepath.Join(v.store.root, l.Volume, dataDir), usersOf(all, l.Volume)
 		isPromised := v.replica == replica{l.Service, l.Slot} && l.Target == m.target
 		if !isPromised || len(lenders) == 0 || !exists(dir) {

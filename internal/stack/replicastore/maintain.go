@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 )
 
@@ -30,7 +30,7 @@ const (
 
 func (v *replicaVolume) maintain(ctx context.Context) {
 	var nextCheck, again <-chan time.Time
-	var failure logthrottle.Failure
+	var failure pacing.Failure
 	for {
 		var err error
 		select {

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
@@ -80,7 +80,7 @@ type Config struct {
 // Store has the replica volumes of a node. It is safe for concurrent use.
 type Store struct {
 	cfg  Config
-	wake wakeup.Signal
+	wake pacing.Signal
 
 	syncing mutex
 	// root is the engine's directory of volumes, or "" if the daemon has no access. It is constant once isLoaded.
@@ -97,7 +97,7 @@ type Store struct {
 // New returns a store. It starts nothing.
 func New(cfg Config) *Store {
 	return &Store{
-		cfg: cfg, wake: wakeup.New(), syncing: make(mutex, 1), containers: map[string]*taskContainer{},
+		cfg: cfg, wake: pacing.NewSignal(), syncing: make(mutex, 1), containers: map[string]*taskContainer{},
 		warnings: map[string][]string{}, volumes: map[string]*replicaVolume{},
 	}
 }
@@ -213,7 +213,7 @@ func (s *Store) volume(name string) *replicaVolume {
 		owner, _ := replicadata.Parse(name)
 		s.volumes[name] = &replicaVolume{
 			store: s, name: name, home: filepath.Join(s.root, name), replica: replica{owner.Service, owner.Slot},
-			lock: make(mutex, 1), wake: wakeup.New(), gone: make(chan struct{}),
+			lock: make(mutex, 1), wake: pacing.NewSignal(), gone: make(chan struct{}),
 		}
 		s.Wake()
 	}

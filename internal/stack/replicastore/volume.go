@@ -16,9 +16,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
@@ -41,7 +41,7 @@ type replicaVolume struct {
 	replica    replica
 
 	maintained sync.Once
-	wake       wakeup.Signal
+	wake       pacing.Signal
 	gone       chan struct{} // closed when the store has forgotten the volume
 	state      atomic.Int32  // unknown, unwritten or written
 	needsCheck atomic.Bool
@@ -85,7 +85,7 @@ func (r record) current(home string) string {
 }
 
 func (r record) labels() map[string]string {
-	return map[string]string{replicadata.LabelTarget: r.Target, stacklabel.Key: r.Stack}
+	return map[string]string{replicadata.LabelTarget: r.Target, cluster.LabelStack: r.Stack}
 }
 
 func (v *replicaVolume) path(name string) string { return filepath.Join(v.home, name) }
@@ -108,7 +108,7 @@ func (v *replicaVolume) create(ctx context.Context, m replicaMount) (record, err
 	if err != nil {
 		return old, err
 	}
-	r := record{m.target, m.task.ServiceAnnotations.Labels[stacklabel.Key], m.isScratch(), old.Handover}
+	r := record{m.target, m.task.ServiceAnnotations.Labels[cluster.LabelStack], m.isScratch(), old.Handover}
 	if !exists(v.home) { // hide it before the engine can list it
 		v.state.Store(unknown)
 		if err := errors.Join(os.Mkdir(v.home, 0o701), os.WriteFile(v.path(hiddenFile), nil, 0o600)); err != nil {
@@ -126,7 +126,7 @@ func (v *replicaVolume) create(ctx context.Context, m replicaMount) (record, err
 	switch {
 	case err != nil:
 		return r, err
-	case len(have.Options) > 0, cmp.Or(have.Labels[stacklabel.Key], r.Stack) != r.Stack:
+	case len(have.Options) > 0, cmp.Or(have.Labels[cluster.LabelStack], r.Stack) != r.Stack:
 		return r, fmt.Errorf("volume %s has driver options or belongs to another stack; save its data, and remove it",
 			v.name)
 	case r == old:

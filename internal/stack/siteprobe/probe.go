@@ -14,7 +14,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
@@ -70,7 +69,7 @@ func askProxy(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, p
 		err = errors.New("its response is incomplete")
 	}
 	if err != nil {
-		return notProbed, fmt.Errorf("cannot ask node %s: %w", nodename.Of(n), err)
+		return notProbed, fmt.Errorf("cannot ask node %s: %w", n.Name(), err)
 	}
 	return statuses, nil
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
@@ -27,7 +26,7 @@ func shop() *cluster.Snapshot {
 	n, svc, task := &cluster.Node{}, &cluster.Service{}, &cluster.Task{}
 	n.ID, n.Status.State = "n", swarm.NodeStateReady
 	n.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
-	svc.ID, svc.Spec.Labels = "s", map[string]string{stacklabel.Key: "shop", cluster.LabelDomain: "shop.test:80"}
+	svc.ID, svc.Spec.Labels = "s", map[string]string{cluster.LabelStack: "shop", cluster.LabelDomain: "shop.test:80"}
 	svc.Spec.Name = "shop_web"
 	task.ID, task.ServiceID = "t", "s"
 	task.DesiredState, task.Status.State = swarm.TaskStateRunning, swarm.TaskStateRunning

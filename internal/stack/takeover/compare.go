@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/template"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -99,7 +99,7 @@ func (d *decider) compareCount(s Service, replicas []api.ComposeContainer) {
 		}
 	}
 	if ours := volumeplace.Concurrency(&s.ServiceSpec); ours != theirs {
-		d.differs(s, "starts %s instead of %d", plural.Count(ours, "replica"), theirs)
+		d.differs(s, "starts %s instead of %d", humanize.Count(ours, "replica"), theirs)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/image/imagename"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 )
 
 // Image says where a service's image comes from.
@@ -39,7 +39,7 @@ func (d *decider) compareImage(s Service, replicas []api.ComposeContainer) {
 	const unknown = "%s may get another version of %s than it has under Compose, because %s"
 	switch {
 	case slices.Contains(had, digest):
-	case imagename.Short(name) != imagename.Short(c.Image):
+	case imageref.Short(name) != imageref.Short(c.Image):
 		d.warn("%s gets image %s instead of %s. If that converts its data, Compose's version may no longer read it",
 			s.Name, name, c.Image)
 	case isPinned, isLocal:
@@ -78,10 +78,10 @@ func WithDigest(image, digest string) string {
 	if strings.Contains(image, "@") {
 		return image
 	}
-	return imagename.Short(image) + "@" + digest
+	return imageref.Short(image) + "@" + digest
 }
 
-func repository(image string) string { return cmp.Or(imagename.Repository(image), image) }
+func repository(image string) string { return cmp.Or(imageref.Repository(image), image) }
 
 // Program returns an image's name without its registry, namespace and version.
 func Program(image string) string { return path.Base(repository(image)) }

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/shellword"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 )
 
 // Input has the files that the deployment reads: as their flags name them, or else from [Facts.Dir].
@@ -41,14 +41,14 @@ func (d *decider) compareInput(p api.ComposeProject) {
 			fmt.Sprintf("Compose started %s from other files than this command reads by default",
 				strings.Join(slices.Compact(services[flags]), ", ")),
 			fmt.Sprintf("Name those files beside your other flags, now and in later deployments:\n    %s%s %s",
-				command, flags, shellword.Of(d.Stack)))
+				command, flags, humanize.ShellWord(d.Stack)))
 	}
 }
 
 // matchingFlags returns the flags that replace the default files with a container's, or "" if they are the same.
 func (f Facts) matchingFlags(projectDir string, used *api.ComposeDetails) string {
 	root := projectDir // from another machine, only the names within the project can be compared
-	if subpath.Within(projectDir, f.Dir) {
+	if pathname.Within(projectDir, f.Dir) {
 		root = f.Dir
 	}
 	in, files, envFiles := f.Input, relativeTo(root, used.Files), relativeTo(root, used.EnvFiles)
@@ -79,7 +79,7 @@ func relativeTo(dir string, files []string) (names []string) {
 
 func repeatFlag(flag string, values []string) (flags string) {
 	for _, value := range values {
-		flags += " " + flag + " " + shellword.Of(value)
+		flags += " " + flag + " " + humanize.ShellWord(value)
 	}
 	return flags
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
@@ -41,7 +41,7 @@ func isWritableData(m api.ComposeMount) bool {
 // WritesAny reports whether a mount can write to one of the volumes or paths, or to a part of one.
 func WritesAny(m api.ComposeMount, sources []string) bool {
 	return isWritableData(m) && slices.ContainsFunc(sources, func(source string) bool {
-		areNested := subpath.Within(source, m.Source) || subpath.Within(m.Source, source)
+		areNested := pathname.Within(source, m.Source) || pathname.Within(m.Source, source)
 		return source == m.Source || path.IsAbs(source) && areNested
 	})
 }

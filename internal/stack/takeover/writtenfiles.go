@@ -9,8 +9,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/shellword"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
@@ -46,7 +46,7 @@ func WrittenDirectories(changes []container.FilesystemChange, mounts []string) [
 		isAdded[c.Path], isParent[path.Dir(c.Path)] = c.Kind == container.ChangeAdd, true
 	}
 	holdsNoData := func(p string) bool {
-		isMounted := slices.ContainsFunc(mounts, func(target string) bool { return subpath.Within(p, target) })
+		isMounted := slices.ContainsFunc(mounts, func(target string) bool { return pathname.Within(p, target) })
 		isRuntimeFile := path.Base(p) == "docker-init" || slices.Contains([]string{".pid", ".sock"}, path.Ext(p))
 		return isRuntimeFile || isMounted || replicadata.IsInScratch(p)
 	}
@@ -67,7 +67,7 @@ func WrittenDirectories(changes []container.FilesystemChange, mounts []string) [
 	}
 	var likelyData, ofPackages []string
 	for _, dir := range slices.Sorted(maps.Keys(written)) {
-		if slices.ContainsFunc(packageTrees, func(tree string) bool { return subpath.Within(dir, tree) }) {
+		if slices.ContainsFunc(packageTrees, func(tree string) bool { return pathname.Within(dir, tree) }) {
 			ofPackages = append(ofPackages, dir)
 		} else {
 			likelyData = append(likelyData, dir)
@@ -77,7 +77,7 @@ func WrittenDirectories(changes []container.FilesystemChange, mounts []string) [
 }
 
 // mayHaveData is false only where entrypoints write their configuration. Elasticsearch keeps its data in /usr/share.
-func mayHaveData(dir string) bool { return !subpath.Within(dir, "/etc") }
+func mayHaveData(dir string) bool { return !pathname.Within(dir, "/etc") }
 
 func (d *decider) warnOfWrittenFiles(c api.ComposeContainer) {
 	var list []string
@@ -85,7 +85,7 @@ func (d *decider) warnOfWrittenFiles(c api.ComposeContainer) {
 		if i == maxWritten {
 			dir = "..."
 		}
-		list = append(list, shellword.Of(dir))
+		list = append(list, humanize.ShellWord(dir))
 	}
 	switch {
 	case c.Details.WrittenError != "":

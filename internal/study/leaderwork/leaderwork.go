@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/internal/job/jobstarter"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
+	"github.com/miniswarm/miniswarm/internal/job/jobs"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumetransfer"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -22,7 +22,7 @@ func Add(w *simulate.World) *simulate.World {
 
 // leader is what a leader remembers for this work.
 type leader struct {
-	jobs       jobstarter.Starter
+	jobs       jobs.Starter
 	rebalancer orchestrator.AutoRebalancer
 }
 
@@ -51,7 +51,7 @@ func (l *leader) Look(w *simulate.World) (again time.Time, busy bool, err error)
 		moves, rebalance = l.rebalancer.Due(snap, now), l.rebalancer.Next(snap)
 	}
 	if len(moves) > 0 {
-		w.Notef("an automatic rebalance moves %s", plural.Count(len(moves), "replica"))
+		w.Notef("an automatic rebalance moves %s", humanize.Count(len(moves), "replica"))
 	}
 	for _, move := range moves {
 		changes = append(changes, move.Change())

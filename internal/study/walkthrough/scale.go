@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/service/taskstep"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
@@ -153,7 +153,7 @@ func (s *scaling) placeTasks() {
 	notes := func() map[string]Note {
 		all := make(map[string]Note)
 		for i, n := range ranking {
-			all[n.Hostname] = Note{Title: fmt.Sprintf("Rank %d, with %s", i+1, plural.Count(n.ServiceTasks, "task"))}
+			all[n.Hostname] = Note{Title: fmt.Sprintf("Rank %d, with %s", i+1, humanize.Count(n.ServiceTasks, "task"))}
 		}
 		return all
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -51,7 +50,7 @@ func chooseOrigin(snap *cluster.Snapshot, name, ref string, standby bool) (origi
 	}
 	hint := ""
 	if !standby && len(copies) > 0 {
-		hint = fmt.Sprintf("; to export the standby copy, add --spare --node %s", nodename.In(snap, copies[0]))
+		hint = fmt.Sprintf("; to export the standby copy, add --spare --node %s", snap.NodeName(copies[0]))
 	}
 	switch len(nodes) {
 	case 0:
@@ -69,7 +68,7 @@ func chooseOrigin(snap *cluster.Snapshot, name, ref string, standby bool) (origi
 func names(snap *cluster.Snapshot, nodes []string) string {
 	var all []string
 	for _, id := range nodes {
-		all = append(all, nodename.In(snap, id))
+		all = append(all, snap.NodeName(id))
 	}
 	slices.Sort(all)
 	return strings.Join(all, ", ")
@@ -80,7 +79,7 @@ func checkReachable(snap *cluster.Snapshot, id string) error {
 	case n == nil:
 		return apierror.Unavailable("node %s was removed from the cluster", id)
 	case n.Status.State == swarm.NodeStateDown:
-		return apierror.Unavailable("node %s is down", nodename.In(snap, id))
+		return apierror.Unavailable("node %s is down", snap.NodeName(id))
 	}
 	return nil
 }
@@ -107,7 +106,7 @@ func elsewhere(snap *cluster.Snapshot, name, node string) string {
 	if len(lostNodes(snap, name)) > 0 { // a move would give up the data of the other replicas
 		return ""
 	}
-	here := nodename.In(snap, node)
+	here := snap.NodeName(node)
 	advice := fmt.Sprintf("'miniswarm volume move %s %s --from-copy", name, here)
 	if !slices.ContainsFunc(others, func(id string) bool { return checkReachable(snap, id) != nil }) {
 		advice += " --force"

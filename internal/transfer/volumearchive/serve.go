@@ -17,8 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 )
@@ -80,7 +79,7 @@ func (j *job) ask(ctx context.Context, l Leader, snap *cluster.Snapshot, name st
 
 // inspect asks the node, and begins the plan.
 func (j *job) inspect(ctx context.Context, l Leader, snap *cluster.Snapshot) (volumecopy.Info, error) {
-	j.plan.Node = nodename.In(snap, j.node)
+	j.plan.Node = snap.NodeName(j.node)
 	info, err := j.ask(ctx, l, snap, j.volume)
 	if err != nil {
 		return info, j.failed(err)
@@ -237,7 +236,7 @@ func (j *job) planExport(snap *cluster.Snapshot, info volumecopy.Info, standby b
 	}
 	if v := snap.Volume(j.volume); v.OutdatedOn(j.node) {
 		j.warn("The data on %s is outdated: the volume has moved to %s.", j.plan.Node,
-			nodename.In(snap, v.Follow(j.node)))
+			snap.NodeName(v.Follow(j.node)))
 	}
 	for _, u := range info.Running() {
 		if u.Writes {
@@ -250,7 +249,7 @@ func (j *job) planExport(snap *cluster.Snapshot, info volumecopy.Info, standby b
 	case float64(info.Data) > pause.Seconds()*bytesPerSecond:
 		return j.refuse("it is in use, the node has no space for a copy of %s (%s free), and a pause of %s is too "+
 			"short to send it; free some space there, raise --max-pause, or scale its services to 0",
-			bytesize.Text(info.Bytes), bytesize.Text(info.Free), pause)
+			humanize.Bytes(info.Bytes), humanize.Bytes(info.Free), pause)
 	default:
 		j.warn("%s has no space for a copy, so the volume's containers pause for the whole export, at most for %s.",
 			j.plan.Node, pause)
@@ -328,10 +327,10 @@ func (j *job) planImport(snap *cluster.Snapshot, info volumecopy.Info, archive i
 		return j.refuse("container %s uses it; stop it on the node with 'docker stop'", running[0].Name)
 	case !info.Empty && !force:
 		return j.refuse("it has data there (%s); add --force to replace that data, or use another name",
-			bytesize.Text(info.Bytes))
+			humanize.Bytes(info.Bytes))
 	case archive > info.Free:
 		return j.refuse("the archive has %s, but the node has only %s free; free some space there",
-			bytesize.Text(archive), bytesize.Text(info.Free))
+			humanize.Bytes(archive), humanize.Bytes(info.Free))
 	}
 	j.plan.Replaces = !info.Empty
 	if text := elsewhere(snap, j.volume, j.node); text != "" {

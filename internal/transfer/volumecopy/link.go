@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
@@ -62,7 +62,7 @@ type Link struct {
 
 // NewLink takes over a connection until ctx ends or Close is called. in reads from conn, perhaps through a buffer.
 func NewLink(ctx context.Context, conn io.ReadWriteCloser, in io.Reader) *Link {
-	l := &Link{conn: conn, frames: make(chan frame, maxQueued), acked: wakeup.New()}
+	l := &Link{conn: conn, frames: make(chan frame, maxQueued), acked: pacing.NewSignal()}
 	l.ctx, l.cancel = context.WithCancelCause(ctx)
 	context.AfterFunc(l.ctx, func() { _ = conn.Close() })
 	go func() {
@@ -128,7 +128,7 @@ func (l *Link) readFrames(in io.Reader) error {
 			l.mu.Lock()
 			l.window.acknowledge(time.Now())
 			l.mu.Unlock()
-			wakeup.Send(l.acked)
+			pacing.Send(l.acked)
 			continue
 		}
 		select {

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
@@ -117,7 +117,7 @@ func (c *conversation) exportInUse(volumes []volume, trees []tree) (r volumecopy
 	if err := os.MkdirAll(string(c.place), 0o700); err != nil {
 		return r, err
 	}
-	defer wakeup.Send(c.needsCleanup)
+	defer pacing.Send(c.needsCleanup)
 	local := &localCopy{c: c, volumes: volumes}
 	var copies []tree
 	for _, t := range trees {

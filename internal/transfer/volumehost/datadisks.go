@@ -10,8 +10,8 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
@@ -45,7 +45,7 @@ func mountOf(path string) (innermost string) {
 	_, _ = os.Stat(path + "/.")        // triggers an automount
 	points, _ := mountPoints("autofs") // without the table, no disk counts as mounted
 	for _, at := range points {
-		if subpath.HasPrefix(path, at) && len(at) > len(innermost) {
+		if pathname.HasPrefix(path, at) && len(at) > len(innermost) {
 			innermost = at
 		}
 	}
@@ -71,13 +71,13 @@ func (h *Host) AbsentDisk(path string) string {
 		return ""
 	}
 	path = resolved(path)
-	return h.disks.absent(func(at string) bool { return subpath.HasPrefix(path, at) })
+	return h.disks.absent(func(at string) bool { return pathname.HasPrefix(path, at) })
 }
 
 // checkMounted refuses to transfer a path if all or a part of it is on an absent disk.
 func (h *Host) checkMounted(path string) error {
 	dir := resolved(path)
-	at := h.disks.absent(func(at string) bool { return subpath.HasPrefix(dir, at) || subpath.HasPrefix(at, dir) })
+	at := h.disks.absent(func(at string) bool { return pathname.HasPrefix(dir, at) || pathname.HasPrefix(at, dir) })
 	if at == "" {
 		return nil
 	}

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
@@ -302,7 +302,7 @@ func (c *conversation) inspectDirectory(v volume) (volumecopy.DirectoryInfo, err
 	switch st, err := os.Stat(v.dir); {
 	case err != nil, v.host.File != st.Mode().IsRegular(), v.host.File == st.IsDir():
 		info.CannotRead = fmt.Sprintf("the %s is missing; restore it first", v.host)
-	case subpath.HasPrefix(resolved(c.disk.home), resolved(v.dir)):
+	case pathname.HasPrefix(resolved(c.disk.home), resolved(v.dir)):
 		info.CannotRead = fmt.Sprintf("the %s contains the Docker Engine's own data; mount only a part of it", v.host)
 	}
 	if info.CannotRead != "" {

@@ -23,7 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
@@ -55,24 +55,24 @@ type Host struct {
 	idle         idleTimes
 	needsCleanup chan struct{}
 	hostData     atomic.Pointer[[]cluster.HostData]
-	registerDue  wakeup.Signal
+	registerDue  pacing.Signal
 	disks        dataDisks
 	known        knownContainers
 
 	history, sentHistory atomic.Pointer[protocol.VolumeHistory]
-	historyDue           wakeup.Signal
+	historyDue           pacing.Signal
 }
 
 // New returns a host that notes paused containers and data disks in stateDir.
 func New(engine engineclient.CopyEngine, stateDir string, log *slog.Logger) *Host {
 	return &Host{
-		Filled: func(string) {}, RemoveContainer: engine.Remove, registerDue: wakeup.New(),
-		engine: engine, log: log, pauser: newPauser(engine, stateDir, log), needsCleanup: wakeup.New(),
+		Filled: func(string) {}, RemoveContainer: engine.Remove, registerDue: pacing.NewSignal(),
+		engine: engine, log: log, pauser: newPauser(engine, stateDir, log), needsCleanup: pacing.NewSignal(),
 		Space: diskspace.Of, SpaceNeeded: func() map[string]int64 { return nil },
 		idle:     idleTimes{byHome: map[string]*idleTime{}},
 		disks:    dataDisks{dir: filepath.Join(stateDir, "disks")},
 		IsShared: func(string) bool { return false }, stateDir: stateDir,
-		HistoryLoaded: func() {}, historyDue: wakeup.New(),
+		HistoryLoaded: func() {}, historyDue: pacing.NewSignal(),
 	}
 }
 
@@ -177,7 +177,7 @@ func (c *conversation) withSharedLock(f func() error) error { return c.claimed(f
 
 // withExclusiveLock runs f with an exclusive lock on the volume, after it has resolved any interrupted activation.
 func (c *conversation) withExclusiveLock(f func() error) error {
-	defer wakeup.Send(c.needsCleanup)
+	defer pacing.Send(c.needsCleanup)
 	return c.claimed(true, func() error {
 		if c.req.Op != volumecopy.OpTarget {
 			c.ends.forgetVolume(c.req.Volume, "")

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
@@ -63,7 +63,7 @@ func (c containerView) linkedData(ctx context.Context, dir string) (all []volume
 			return nil
 		}
 		target, _ := followLinks(c.root, path)
-		if subpath.Within(target, dir) || target == "/" || seen[target] { // the root is no place for data, as in Wine
+		if pathname.Within(target, dir) || target == "/" || seen[target] { // the root is no place for data, as in Wine
 			return nil
 		}
 		if seen[target] = true; c.hasWrittenFiles(ctx, target) {
@@ -77,7 +77,7 @@ func (c containerView) linkedData(ctx context.Context, dir string) (all []volume
 // hasWrittenFiles reports whether the container's own layer has data at or below a path. Caches and logs are none.
 func (c containerView) hasWrittenFiles(ctx context.Context, top string) (has bool) {
 	c.walk(ctx, top, func(path string, entry fs.DirEntry) error {
-		isMounted := slices.ContainsFunc(c.mounts, func(at string) bool { return subpath.Within(path, at) })
+		isMounted := slices.ContainsFunc(c.mounts, func(at string) bool { return pathname.Within(path, at) })
 		if isMounted || replicadata.IsInScratch(path) || !sameMount(c.root, c.root+path) { // as /proc and /etc/hosts are
 			if entry.IsDir() {
 				return fs.SkipDir

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
@@ -64,8 +64,8 @@ func (c *conversation) checkLink(ctx context.Context, v volume) error {
 	}
 	writable, err := c.writableByContainers(ctx)
 	for _, dir := range writable {
-		isInside := func(link string) bool { return subpath.Within(link, dir) }
-		if slices.ContainsFunc(links, isInside) && !subpath.Within(v.dir, dir) {
+		isInside := func(link string) bool { return pathname.Within(link, dir) }
+		if slices.ContainsFunc(links, isInside) && !pathname.Within(v.dir, dir) {
 			return refuse("which a container with " + dir + " may have chosen; write the right path in the Compose file")
 		}
 	}

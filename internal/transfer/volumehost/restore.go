@@ -10,7 +10,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
@@ -66,8 +66,8 @@ func (r *Restore) hasArrived(name string) bool {
 func (r *Restore) checkPath(p restoredPath) error {
 	isRedirected := resolved(p.Path) != p.resolved
 	for name, other := range r.paths {
-		isWithin := subpath.HasPrefix(p.Path, other.Path) ||
-			isLink(p.Path) && subpath.HasPrefix(p.resolved, other.resolved)
+		isWithin := pathname.HasPrefix(p.Path, other.Path) ||
+			isLink(p.Path) && pathname.HasPrefix(p.resolved, other.resolved)
 		if isNested := name != p.Volume && isWithin; isNested || isRedirected {
 			return volumecopy.Refuse(volumecopy.Unsupported, "the %s lies within other data of the backup", p)
 		}

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
@@ -46,7 +46,7 @@ func (h *Host) setAside(ctx context.Context, p place, a activation, v volume) er
 	if p.has(asideDir) {
 		old = p.path(asideDir)
 	}
-	labels := map[string]string{replicadata.LabelSetAside: v.name, stacklabel.Key: v.labels[stacklabel.Key]}
+	labels := map[string]string{replicadata.LabelSetAside: v.name, cluster.LabelStack: v.labels[cluster.LabelStack]}
 	kept, err := h.engine.CreateVolume(ctx, a.KeptVolume, labels)
 	if err != nil {
 		return err

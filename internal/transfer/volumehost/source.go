@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
@@ -68,7 +68,7 @@ func (c *conversation) serveSource() error {
 			e.source.MaxCapture = limit
 		}
 	})
-	defer wakeup.Send(c.needsCleanup)
+	defer pacing.Send(c.needsCleanup)
 	defer done(!c.req.Standby && !c.req.Unused)
 	var last treecopy.Stats
 	return c.steps(volumecopy.Response{Info: info}, func(req volumecopy.Request) (a volumecopy.Response, err error) {

@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"golang.org/x/sys/unix"
 
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
@@ -52,7 +52,7 @@ func (c *conversation) resolveMounts(ctx context.Context, v *volume) error {
 // rootOf returns the innermost followed link that has a mount's source, or else the volume's path.
 func (v volume) rootOf(source string) string {
 	for _, link := range slices.Backward(v.followed) {
-		if root := filepath.Join(v.mountedPath(), link.Path); subpath.Within(source, root) {
+		if root := filepath.Join(v.mountedPath(), link.Path); pathname.Within(source, root) {
 			return root
 		}
 	}
@@ -113,7 +113,7 @@ func (u user) hasOtherFilesAt(source string, now os.FileInfo) bool {
 
 // areNested reports whether one of two absolute paths contains the other.
 func areNested(a, b string) bool {
-	return filepath.IsAbs(a) && (subpath.HasPrefix(a, b) || subpath.HasPrefix(b, a))
+	return filepath.IsAbs(a) && (pathname.HasPrefix(a, b) || pathname.HasPrefix(b, a))
 }
 
 // linkOut returns the first link on the way from root to a path below it that would not lead to the same files in a
@@ -122,14 +122,14 @@ func linkOut(root, path string) string {
 	dir := resolved(root)
 	_, links := followLinks("", path)
 	for _, link := range links {
-		if !subpath.Within(link, dir) {
+		if !pathname.Within(link, dir) {
 			continue
 		}
 		inCopy, _ := os.Readlink(link)
 		if !filepath.IsAbs(inCopy) {
 			inCopy = filepath.Join(root, strings.TrimPrefix(filepath.Dir(link), dir), inCopy)
 		}
-		if !subpath.Within(resolved(link), dir) || !subpath.Within(filepath.Clean(inCopy), root) {
+		if !pathname.Within(resolved(link), dir) || !pathname.Within(filepath.Clean(inCopy), root) {
 			return link
 		}
 	}

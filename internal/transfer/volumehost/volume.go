@@ -18,9 +18,9 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
@@ -204,8 +204,8 @@ func (v volume) mountedBy(m container.MountPoint) bool {
 
 // hasPath reports whether a host path is among the volume's files.
 func (v volume) hasPath(path string) bool {
-	return subpath.HasPrefix(path, v.mountedPath()) || subpath.HasPrefix(path, resolved(v.dir)) ||
-		slices.ContainsFunc(v.followed, func(l treecopy.Link) bool { return subpath.HasPrefix(path, l.Target) })
+	return pathname.HasPrefix(path, v.mountedPath()) || pathname.HasPrefix(path, resolved(v.dir)) ||
+		slices.ContainsFunc(v.followed, func(l treecopy.Link) bool { return pathname.HasPrefix(path, l.Target) })
 }
 
 // checkUnused refuses if a container that uses the volume runs.

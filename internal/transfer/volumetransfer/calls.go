@@ -9,7 +9,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
@@ -146,7 +145,7 @@ func (c *Carrier) copyToStandby(ctx context.Context, w *work, g group) error {
 	case volumecopy.TooBusy:
 		return fmt.Errorf("%w; 'miniswarm volume copy --max-pause' allows a longer pause", err)
 	case volumecopy.OtherVolume:
-		return fmt.Errorf("%w; %s", err, otherVolumeAdvice(g.volumes[0].Name, nodename.In(snap, g.To)))
+		return fmt.Errorf("%w; %s", err, otherVolumeAdvice(g.volumes[0].Name, snap.NodeName(g.To)))
 	}
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
@@ -84,7 +84,7 @@ func (p *preflight) checkBindSources(c volumeSet, to string) error {
 func (c volumeSet) hasPath(path string) bool {
 	return slices.ContainsFunc(c.users, func(u user) bool {
 		return slices.ContainsFunc(u.task.HostData, func(h cluster.HostData) bool {
-			return subpath.Within(path, h.Path) && slices.Contains(c.volumes, h.Volume)
+			return pathname.Within(path, h.Path) && slices.Contains(c.volumes, h.Volume)
 		})
 	})
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/stack/replicastore"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
@@ -155,7 +154,7 @@ func (c *dataCluster) writeAll() {
 
 func (c *dataCluster) deploy() {
 	s := &cluster.Service{SpecVersion: swarm.Version{Index: 1}}
-	s.ID, s.Spec.Name, s.Spec.Labels = c.ids.Next(), serviceName, map[string]string{stacklabel.Key: stackName}
+	s.ID, s.Spec.Name, s.Spec.Labels = c.ids.Next(), serviceName, map[string]string{cluster.LabelStack: stackName}
 	s.Spec.TaskTemplate = swarm.TaskSpec{
 		ContainerSpec: &swarm.ContainerSpec{Image: firstImage, Mounts: c.mounts},
 		RestartPolicy: &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny, Delay: new(2 * stepTime)},

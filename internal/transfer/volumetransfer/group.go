@@ -6,7 +6,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // group has the volumes that travel together in one transfer: a move, a standby copy or a failover to a copy. Each
@@ -89,9 +88,9 @@ func absence(snap *cluster.Snapshot, id string) string {
 	case n == nil:
 		return "node " + id + " was removed"
 	case n.EngineGone():
-		return "the Docker Engine of " + nodename.In(snap, id) + " is not responding"
+		return "the Docker Engine of " + snap.NodeName(id) + " is not responding"
 	case n.Status.State == swarm.NodeStateDown:
-		return nodename.In(snap, id) + " is down"
+		return snap.NodeName(id) + " is down"
 	}
 	return ""
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 // createStore creates the members m1, m2 and m3 on these nodes.
@@ -18,7 +17,7 @@ func (w *world) createStore(nodes ...string) {
 		time.Sleep(time.Second)
 		w.create(name, []string{name}, func(s *cluster.Service) {
 			c := s.Spec.TaskTemplate.ContainerSpec
-			s.Spec.Labels, c.Image, c.Mounts[0].Target = map[string]string{stacklabel.Key: "app"}, "store", "/data"
+			s.Spec.Labels, c.Image, c.Mounts[0].Target = map[string]string{cluster.LabelStack: "app"}, "store", "/data"
 		})
 		w.expectOn(name, nodes[i])
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -38,7 +37,7 @@ func recordReports(snap *cluster.Snapshot) (changes []cluster.Change) {
 
 // missingText says that a volume has gone from its node, and what to do.
 func missingText(snap *cluster.Snapshot, volume, node string) string {
-	text := fmt.Sprintf("%s no longer has volume %s", nodename.In(snap, node), volume)
+	text := fmt.Sprintf("%s no longer has volume %s", snap.NodeName(node), volume)
 	if back := volumeplace.RecoveryHint(snap, volumeplace.Place{Volume: volume, Node: node}); back != "" {
 		text += "; " + back
 	}

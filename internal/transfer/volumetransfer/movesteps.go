@@ -10,9 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -97,7 +95,7 @@ func failure(snap *cluster.Snapshot, g group, a attempt, now time.Time) string {
 		if refusal.Node == "" {
 			return a.err.Error()
 		}
-		return "on " + nodename.In(snap, refusal.Node) + ": " + a.err.Error()
+		return "on " + snap.NodeName(refusal.Node) + ": " + a.err.Error()
 	}
 	if g.Kind == cluster.TransferCopy && !a.done.IsZero() {
 		return "" // the copy is complete, whatever has become of the nodes
@@ -157,12 +155,12 @@ func stopping(snap *cluster.Snapshot, g group) []*cluster.Task {
 }
 
 func stopLimit(tasks []*cluster.Task) time.Duration {
-	grace, finish := tasktime.DefaultGrace, time.Duration(0)
+	grace, finish := cluster.DefaultGrace, time.Duration(0)
 	for _, t := range tasks {
 		finish = max(finish, domain.FinishTime(t.ServiceAnnotations.Labels))
 		// The longer default counts only once the node has reported that the process takes its time.
 		if c := t.Spec.ContainerSpec; c.StopGracePeriod != nil || statuscode.CauseOf(t) == cluster.CauseStopping {
-			grace = max(grace, tasktime.LongestGrace(c))
+			grace = max(grace, cluster.LongestGrace(c))
 		}
 	}
 	return finish + grace + stopMargin
@@ -212,7 +210,7 @@ func hold(snap *cluster.Snapshot, g group, now time.Time) []cluster.Change {
 
 // obstacle returns why a move that was accepted is no longer possible, or "".
 func obstacle(snap *cluster.Snapshot, g group, users []user, now time.Time) string {
-	from, to := nodename.In(snap, g.From), nodename.In(snap, g.To)
+	from, to := snap.NodeName(g.From), snap.NodeName(g.To)
 	if tasks := writers(snap, g.To, g.names()); len(tasks) > 0 && !g.Replace {
 		return fmt.Sprintf("task %s has started using the volume on %s", tasks[0].FullName(), to)
 	}

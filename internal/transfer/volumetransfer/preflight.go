@@ -16,8 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -65,7 +64,7 @@ func (c *Carrier) preflights(ctx context.Context, dry bool) func(*cluster.Snapsh
 			r, asked := replies[place{node, volume}]
 			if !asked {
 				if r.info, r.err = c.inspect(ctx, snap, node, volume); r.err != nil {
-					name := nodename.In(snap, node)
+					name := snap.NodeName(node)
 					why := strings.ReplaceAll(r.err.Error(), "node "+node, "node "+name)
 					if volumecopy.CodeOf(r.err) == "" {
 						why += "; try again when 'miniswarm node ls' shows it as Ready"
@@ -143,7 +142,7 @@ func (p *preflight) notef(format string, args ...any) {
 	}
 }
 
-func (p *preflight) name(node string) string { return nodename.In(p.snap, node) }
+func (p *preflight) name(node string) string { return p.snap.NodeName(node) }
 
 func (p *preflight) names(nodes []string) string {
 	var names []string
@@ -344,7 +343,7 @@ func (p *preflight) checkSpace(c volumeSet, to string, kind cluster.TransferKind
 		if needed[disk] > left[disk] {
 			return 0, apierror.Conflict("%s has too little space for %s: %s needed, %s free; free some space there, "+
 				"or choose another node", p.name(to), p.dataText(c.volumes...),
-				bytesize.Text(needed[disk]), bytesize.Text(max(0, left[disk])))
+				humanize.Bytes(needed[disk]), humanize.Bytes(max(0, left[disk])))
 		}
 		free = max(free, left[disk]) // not the sum: a host path may be on the disk of the volumes
 	}

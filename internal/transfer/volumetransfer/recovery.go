@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // GiveUpMoves returns the changes that end the volume moves in a cluster state from disaster recovery, and a warning
@@ -22,7 +21,7 @@ func GiveUpMoves(snap *cluster.Snapshot, now time.Time) (changes []cluster.Chang
 		})...)
 		warnings = append(warnings, fmt.Sprintf("the move of the %s from %s to %s is canceled, "+
 			"unless it had finished before the managers were lost",
-			volumesText(g.names()), nodename.In(snap, g.From), nodename.In(snap, g.To)))
+			volumesText(g.names()), snap.NodeName(g.From), snap.NodeName(g.To)))
 	}
 	return changes, warnings
 }

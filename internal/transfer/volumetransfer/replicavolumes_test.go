@@ -13,7 +13,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
@@ -26,7 +25,7 @@ func TestMoveNamesWhatAnOldNodeLoses(t *testing.T) {
 		g := volumeplace.Group{GroupID: volumeplace.GroupID{Name: "g"}, Node: "b"}
 		for name, volumes := range map[string][]string{"x": {"x"}, "redis": nil} {
 			w.create(name, volumes, func(s *cluster.Service) {
-				s.Spec.Labels = map[string]string{cluster.LabelPlacementGroup: g.Label(), stacklabel.Key: "app"}
+				s.Spec.Labels = map[string]string{cluster.LabelPlacementGroup: g.Label(), cluster.LabelStack: "app"}
 			})
 			w.expectOn(name, "b")
 		}
@@ -62,7 +61,7 @@ func withRedis(t *testing.T, waits, written bool, test func(w *world, volume str
 			w.must(cluster.UpdateOf(&c), cluster.CreateOf(&cluster.Release{ID: "r", Stack: "app"}))
 		})
 		w.create("redis", nil, func(s *cluster.Service) {
-			if s.Spec.Labels = map[string]string{stacklabel.Key: "app"}; !waits {
+			if s.Spec.Labels = map[string]string{cluster.LabelStack: "app"}; !waits {
 				s.Spec.Labels[cluster.LabelAutoscale] = "max=4,cpu=1"
 			}
 			s.Spec.TaskTemplate.ContainerSpec.Image = imageWithVolume

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 )
@@ -68,7 +67,7 @@ func renew(snap *cluster.Snapshot, g group, c cluster.SpareCopy, id string, now 
 	why := ""
 	for _, v := range g.volumes {
 		if v.OutdatedOn(c.From) {
-			why = "the data on " + nodename.In(snap, c.From) + " is outdated"
+			why = "the data on " + snap.NodeName(c.From) + " is outdated"
 		} else if snap.VolumeMissing(v.Name, c.From) {
 			why = missingText(snap, v.Name, c.From)
 		}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 )
 
@@ -62,7 +61,7 @@ func (s Simulated) inspect(node, volume string) (volumecopy.Info, error) {
 }
 
 func (s Simulated) unreachableError(node string) error {
-	return fmt.Errorf("%s does not answer", nodename.In(s.Snapshot, node))
+	return fmt.Errorf("%s does not answer", s.Snapshot.NodeName(node))
 }
 
 // Look returns the first changes that are due, and when to look again, zero for never. going is set while a transfer or

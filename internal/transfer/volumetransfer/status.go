@@ -12,7 +12,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // This file reports the progress of a volume transfer (a move, standby copy or failover) to the CLI. After the transfer
@@ -47,7 +46,7 @@ func (c *Carrier) Status(ctx context.Context, id string) (api.Transfer, error) {
 	if first == nil {
 		return status, apierror.NotFound.Mark(apierror.New(http.StatusNotFound, "transfer %s not found", id))
 	}
-	status.Kind, status.Step, status.From, status.To = t.Kind, t.Step, nodename.In(snap, t.From), nodename.In(snap, t.To)
+	status.Kind, status.Step, status.From, status.To = t.Kind, t.Step, snap.NodeName(t.From), snap.NodeName(t.To)
 	status.FromRemoved = snap.Node(t.From) == nil
 	status.Ended, status.Error, status.Paused = !t.Ended.IsZero(), t.Error, t.Paused
 	if to := snap.Node(t.To); to != nil && t.Error != "" {

@@ -7,10 +7,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/beat"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
 // This file is the leader's loop for volume transfers: moves, standby copies and failovers. Each look (one iteration)
@@ -48,7 +46,7 @@ type Config struct {
 // Carrier handles requests for transfers, and carries them out while Run runs. It may be used concurrently.
 type Carrier struct {
 	cfg    Config
-	wake   wakeup.Signal
+	wake   pacing.Signal
 	copies chan struct{} // has an element for each transfer that makes its first copy
 
 	mu     sync.Mutex
@@ -74,7 +72,7 @@ type work struct {
 // New returns a Carrier.
 func New(cfg Config) *Carrier {
 	return &Carrier{
-		cfg: cfg, wake: wakeup.New(), copies: make(chan struct{}, maxCopies), work: map[workKey]*work{},
+		cfg: cfg, wake: pacing.NewSignal(), copies: make(chan struct{}, maxCopies), work: map[workKey]*work{},
 		drains: map[string]drain{},
 	}
 }
@@ -104,7 +102,7 @@ func (c *Carrier) Run(ctx context.Context) error {
 func (c *Carrier) look(ctx context.Context, calls *sync.WaitGroup) time.Duration {
 	snap, now := c.cfg.Store.Snapshot(), c.cfg.Now()
 	if snap.Len(cluster.KindVolume) == 0 {
-		return beat.Until(idleLook)
+		return pacing.UntilBeat(idleLook)
 	}
 	var changes []cluster.Change
 	pause, current := idleLook, map[workKey]bool{}
@@ -228,7 +226,7 @@ func (c *Carrier) logEnds(before *cluster.Snapshot, changes []cluster.Change) {
 		}
 		t := v.Ended[len(v.Ended)-1]
 		log := c.cfg.Logger.With(
-			"volume", v.Name, "kind", t.Kind, "from", nodename.In(before, t.From), "to", nodename.In(before, t.To))
+			"volume", v.Name, "kind", t.Kind, "from", before.NodeName(t.From), "to", before.NodeName(t.To))
 		if t.Error == "" {
 			log.Info("volume transfer ended")
 		} else {

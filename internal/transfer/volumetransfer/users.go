@@ -10,7 +10,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -194,7 +193,7 @@ func misfit(
 		}
 		if home := nodenetwork.NodeOf(&t.Spec); home != "" && home != node {
 			return u.name(), fmt.Sprintf("it needs the %s of %s (%s)",
-				nodenetwork.Of(&t.Spec), nodename.In(snap, home), nodenetwork.HowToFree)
+				nodenetwork.Of(&t.Spec), snap.NodeName(home), nodenetwork.HowToFree)
 		}
 		there := append(volumesOf(snap, &t, node), u.ofGroup...)
 		if slices.ContainsFunc(u.volumes, func(name string) bool { return !slices.Contains(there, name) }) {

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 )
 
 // None is the value of [cluster.LabelHostData] with which an update removes all entries. It is not stored.
@@ -24,7 +24,7 @@ func WithList(labels map[string]string, list []cluster.HostData) map[string]stri
 	var outermost []cluster.HostData
 	byPath := func(a, b cluster.HostData) int { return cmp.Compare(a.Path, b.Path) }
 	for _, h := range slices.SortedStableFunc(slices.Values(list), byPath) {
-		if !slices.ContainsFunc(outermost, func(o cluster.HostData) bool { return subpath.Within(h.Path, o.Path) }) {
+		if !slices.ContainsFunc(outermost, func(o cluster.HostData) bool { return pathname.Within(h.Path, o.Path) }) {
 			outermost = append(outermost, h)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 )
 
 // Name returns the volume name for a stack's path. It must never change: stored data is found by it.
@@ -50,7 +50,7 @@ var systemDirectories = strings.Fields("/ /boot /etc /etc/ssl /etc/ssl/certs /li
 
 // InSystemTree reports whether a path and everything below it belong to the machine.
 func InSystemTree(p string) bool {
-	return slices.ContainsFunc(systemPaths, func(dir string) bool { return subpath.Within(p, dir) })
+	return slices.ContainsFunc(systemPaths, func(dir string) bool { return pathname.Within(p, dir) })
 }
 
 // IsSystemPath reports whether a clean path belongs to the machine, and so is no application's data.
@@ -63,4 +63,4 @@ func IsSystemFile(p string) bool {
 }
 
 // IsOnMedia reports whether a system path is where udisks mounts disks, and so may well have an application's data.
-func IsOnMedia(p string) bool { return subpath.Within(p, "/run/media") }
+func IsOnMedia(p string) bool { return pathname.Within(p, "/run/media") }

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 // This file decides which replica volumes a slot's next task gets. The holder is the task that says so.
@@ -43,7 +43,7 @@ func Holder(snap *cluster.Snapshot, s *cluster.Service, slot []*cluster.Task) (h
 // holdsBetter compares two tasks. Of the same data, the latest knows best. A slot has two sets of data only until the
 // replica is ready with the second. Until then it returns to the first, if that node is available.
 func holdsBetter(snap *cluster.Snapshot, t, other *cluster.Task) bool {
-	newer := tasktime.Compare(&t.Task, &other.Task) > 0
+	newer := wallclock.CompareTasks(&t.Task, &other.Task) > 0
 	switch {
 	case t.Running() != other.Running():
 		return t.Running()

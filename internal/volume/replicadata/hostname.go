@@ -14,7 +14,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 // Programs such as RabbitMQ store their data under the host name, which by default is the container's short id. Compose
@@ -104,7 +104,7 @@ func ranLater(t, other *cluster.Task) bool {
 	if t.Running() != other.Running() {
 		return t.Running()
 	}
-	return tasktime.Compare(&t.Task, &other.Task) > 0
+	return wallclock.CompareTasks(&t.Task, &other.Task) > 0
 }
 
 // passesHostname is false for start-first, where two running containers would have one name.

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -53,7 +52,7 @@ func Kept(snap *cluster.Snapshot, s *cluster.Service) bool {
 
 // HasReleases reports whether a service is in a stack that miniswarm's own "stack deploy" has deployed.
 func HasReleases(snap *cluster.Snapshot, s *cluster.Service) bool {
-	if stack := s.Spec.Labels[stacklabel.Key]; stack != "" {
+	if stack := s.Spec.Labels[cluster.LabelStack]; stack != "" {
 		for r := range snap.Releases() {
 			if r.Stack == stack {
 				return true

@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 type (
@@ -58,7 +57,7 @@ func down(id string) *cluster.Node {
 // service returns db, with one replica.
 func service(edits ...serviceEdit) *cluster.Service {
 	s := &cluster.Service{}
-	s.ID, s.Spec.Name, s.Spec.Labels = "db", "shop_db", map[string]string{stacklabel.Key: "shop"}
+	s.ID, s.Spec.Name, s.Spec.Labels = "db", "shop_db", map[string]string{cluster.LabelStack: "shop"}
 	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{}
 	for _, edit := range append([]serviceEdit{replicas(1)}, edits...) {
 		edit(s)
@@ -82,7 +81,7 @@ func serviceMounts(mounts ...mount.Mount) serviceEdit {
 
 var (
 	global     = mode(swarm.ServiceMode{Global: &swarm.GlobalService{}})
-	undeployed = serviceLabel(stacklabel.Key, "other") // as by Docker's "stack deploy"
+	undeployed = serviceLabel(cluster.LabelStack, "other") // as by Docker's "stack deploy"
 
 	anonymous = mount.Mount{Type: mount.TypeVolume, Target: "/data"}
 	named     = mount.Mount{Type: mount.TypeVolume, Source: "rows", Target: "/data"}

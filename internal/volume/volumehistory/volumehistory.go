@@ -21,7 +21,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/nodeleft"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -109,7 +108,7 @@ func Adopt(snap *cluster.Snapshot, n *cluster.Node, h protocol.VolumeHistory, no
 	rest := slices.DeleteFunc(former.Volumes(), func(v cluster.NodeVolume) bool { return a.has(v.Name) })
 	patch := cluster.NodePatch{Description: new(cluster.WithVolumes(former.Description, rest))}
 	if former.Status.State == swarm.NodeStateUnknown { // after a recovery, its replicas would wait for its return
-		patch.Status = &swarm.NodeStatus{State: swarm.NodeStateDown, Message: nodeleft.Message, Addr: former.Status.Addr}
+		patch.Status = &swarm.NodeStatus{State: swarm.NodeStateDown, Message: cluster.NodeLeftMessage, Addr: former.Status.Addr}
 	}
 	return append(a.changes(), cluster.PatchNode(former.ID, patch))
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -127,7 +126,7 @@ func Of(snap *cluster.Snapshot, now time.Time, names ...string) *List {
 	onNodes := map[string][]string{} // the nodes that have a volume, by its name
 	for n := range snap.Nodes() {
 		if !n.ReportsVolumes() {
-			l.Unknown = append(l.Unknown, nodename.In(snap, n.ID))
+			l.Unknown = append(l.Unknown, snap.NodeName(n.ID))
 		}
 		for _, name := range namesOn(snap, n) {
 			onNodes[name] = append(onNodes[name], n.ID)
@@ -195,7 +194,7 @@ func entriesOf(snap *cluster.Snapshot, name string, nodes []string, now time.Tim
 		case arrivesOn(node):
 			e.State, e.Size = Arriving, cluster.UnknownSize
 		case i >= 0 && !volumeplace.Unrestored(v.Outdated[i]):
-			e.State, e.MovedTo, e.Since = Outdated, nodename.In(snap, v.Outdated[i].MovedTo), v.Outdated[i].Since
+			e.State, e.MovedTo, e.Since = Outdated, snap.NodeName(v.Outdated[i].MovedTo), v.Outdated[i].Since
 		case e.Doubt == "" && !slices.Contains(reported, node):
 			e.Doubt = Missing
 		}
@@ -226,7 +225,7 @@ func entriesOf(snap *cluster.Snapshot, name string, nodes []string, now time.Tim
 			e.NodeID == t.To && e.State == Standby && t.Kind == cluster.TransferCopy {
 			entries[i].Transfer = &Transfer{
 				ID: t.ID, Kind: t.Kind, Step: t.Step, Began: t.Began,
-				From: nodename.In(snap, t.From), To: nodename.In(snap, t.To),
+				From: snap.NodeName(t.From), To: snap.NodeName(t.To),
 			}
 		}
 	}
@@ -237,7 +236,7 @@ func entriesOf(snap *cluster.Snapshot, name string, nodes []string, now time.Tim
 }
 
 func newEntry(snap *cluster.Snapshot, name, node string) Entry {
-	e := Entry{Name: name, State: Current, NodeID: node, Node: nodename.In(snap, node), Size: cluster.UnknownSize}
+	e := Entry{Name: name, State: Current, NodeID: node, Node: snap.NodeName(node), Size: cluster.UnknownSize}
 	n := snap.Node(node)
 	switch {
 	case n == nil:
@@ -255,7 +254,7 @@ func newEntry(snap *cluster.Snapshot, name, node string) Entry {
 }
 
 func copyOf(snap *cluster.Snapshot, c cluster.SpareCopy, now time.Time, renewing bool) *Copy {
-	out := &Copy{From: nodename.In(snap, c.From), Taken: c.Taken, Schedule: c.Schedule, Error: c.Error}
+	out := &Copy{From: snap.NodeName(c.From), Taken: c.Taken, Schedule: c.Schedule, Error: c.Error}
 	schedule, _ := jobschedule.Parse(map[string]string{ // it was checked when it was stored
 		cluster.LabelSchedule: c.Schedule, cluster.LabelScheduleTimezone: c.Timezone,
 	})

@@ -12,7 +12,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -104,7 +103,7 @@ func checkNoTransfer(snap *cluster.Snapshot, name string) error {
 	if v := snap.Volume(name); v != nil && v.Transfer != nil {
 		return refuse(
 			"a %s of volume %s to %s is in progress; wait until it has finished ('miniswarm volume ls' shows it)",
-			cmp.Or(v.Transfer.Kind, cluster.TransferMove), name, nodename.In(snap, v.Transfer.To))
+			cmp.Or(v.Transfer.Kind, cluster.TransferMove), name, snap.NodeName(v.Transfer.To))
 	}
 	return nil
 }
@@ -278,7 +277,7 @@ func awayWithOldData(snap *cluster.Snapshot, e Entry, stays []Entry) (nodes []st
 	for _, o := range v.Outdated {
 		listed := slices.ContainsFunc(stays, func(s Entry) bool { return s.NodeID == o.Node && s.State == Outdated })
 		if n := snap.Node(o.Node); o.MovedTo == e.NodeID && !listed && n != nil && n.Status.State == swarm.NodeStateDown {
-			nodes = append(nodes, nodename.In(snap, o.Node))
+			nodes = append(nodes, snap.NodeName(o.Node))
 		}
 	}
 	return nodes

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 )
 
@@ -66,7 +65,7 @@ func createdDuringHold(t *cluster.Task, m cluster.VolumeTransfer) bool {
 // nodeName returns a node's hostname, or the beginning of its id if the node was removed.
 func nodeName(snap *cluster.Snapshot, id string) string {
 	if n := snap.Node(id); n != nil {
-		return nodename.Of(n)
+		return n.Name()
 	}
 	return shortID(id)
 }

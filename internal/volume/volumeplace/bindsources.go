@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 )
@@ -63,7 +62,7 @@ func missingOn(
 	for _, source := range paths {
 		moves := snap.Volume(source)
 		if path.IsAbs(source) {
-			moves = MovesOf(snap, s.Spec.Labels[stacklabel.Key], source)
+			moves = MovesOf(snap, s.Spec.Labels[cluster.LabelStack], source)
 		}
 		_, isReported := n.Volume(source)
 		isKnown := isReported || moves != nil && slices.ContainsFunc(moves.Outdated, endedHere)
@@ -154,7 +153,7 @@ func lacksExternalData(snap *cluster.Snapshot, s *cluster.Service, n *cluster.No
 // onlyOn returns a service's paths that only this node is known to have: either those that can move, or the others.
 func onlyOn(snap *cluster.Snapshot, s *cluster.Service, node string, movable bool) []string {
 	paths := slices.DeleteFunc(bindsource.Needed(snap, s, &s.Spec.TaskTemplate), func(path string) bool {
-		return isListed(snap, s.Spec.Labels[stacklabel.Key], path) != movable
+		return isListed(snap, s.Spec.Labels[cluster.LabelStack], path) != movable
 	})
 	at := nodesWithSources(snap, s, &s.Spec.TaskTemplate, paths)
 	isAlternative := func(n *cluster.Node) bool { return n.ID != node && keepsTasks(n) }

@@ -11,7 +11,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -57,7 +56,7 @@ func ParseGroup(labels map[string]string) Group {
 	if json.Unmarshal([]byte(text), &g) != nil || g.Name == "" {
 		return Group{}
 	}
-	g.Stack = labels[stacklabel.Key]
+	g.Stack = labels[cluster.LabelStack]
 	return g
 }
 

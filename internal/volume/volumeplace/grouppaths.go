@@ -7,8 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
@@ -58,9 +57,9 @@ func UnlistedOn(snap *cluster.Snapshot, spec *swarm.ServiceSpec, node string) []
 }
 
 func isListed(snap *cluster.Snapshot, stack, dir string) bool {
-	has := func(h cluster.HostData) bool { return subpath.Within(dir, h.Path) }
+	has := func(h cluster.HostData) bool { return pathname.Within(dir, h.Path) }
 	for s := range snap.Services() {
-		if s.Spec.Labels[stacklabel.Key] == stack && slices.ContainsFunc(hostdata.Of(&s.Spec), has) {
+		if s.Spec.Labels[cluster.LabelStack] == stack && slices.ContainsFunc(hostdata.Of(&s.Spec), has) {
 			return true
 		}
 	}

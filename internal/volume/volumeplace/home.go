@@ -9,7 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
@@ -61,7 +61,7 @@ func Record(slot []*cluster.Task) (record *cluster.Task) {
 		if !knowsOfData(t) {
 			continue
 		}
-		if record == nil || cmp.Or(rank(t)-rank(record), tasktime.Compare(&t.Task, &record.Task)) > 0 {
+		if record == nil || cmp.Or(rank(t)-rank(record), wallclock.CompareTasks(&t.Task, &record.Task)) > 0 {
 			record = t
 		}
 	}

@@ -8,8 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -29,7 +28,7 @@ func sized(snap *cluster.Snapshot, p Place) string {
 		return nodeName(snap, p.Node) + " (missing)"
 	}
 	if v, ok := n.Volume(p.Volume); ok && v.Size != cluster.UnknownSize {
-		return nodeName(snap, p.Node) + " (" + bytesize.Text(v.Size) + ")"
+		return nodeName(snap, p.Node) + " (" + humanize.Bytes(v.Size) + ")"
 	}
 	return nodeName(snap, p.Node)
 }
@@ -37,7 +36,7 @@ func sized(snap *cluster.Snapshot, p Place) string {
 // list joins the first few of the items, sorted.
 func list(items []string) string {
 	items = slices.Compact(slices.SortedFunc(slices.Values(items), scheduler.CompareNames))
-	return plural.FirstFew(items, maxNamed)
+	return humanize.FirstFew(items, maxNamed)
 }
 
 func nodesWith(snap *cluster.Snapshot, name string, nodes []string) string {

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -65,7 +65,7 @@ type Tracker struct {
 	changed func()
 	// listing is full during a listing and the call of changed. Who waits for it knows that the leader was told.
 	listing                   chan struct{}
-	listDue, sizesDue         wakeup.Signal
+	listDue, sizesDue         pacing.Signal
 	background, onCall, disks meter
 
 	mu       sync.Mutex
@@ -115,7 +115,7 @@ func NewTracker(e Engine, changed func()) *Tracker {
 		return nil
 	}
 	return &Tracker{
-		engine: e, changed: changed, listing: make(chan struct{}, 1), listDue: wakeup.New(), sizesDue: wakeup.New(),
+		engine: e, changed: changed, listing: make(chan struct{}, 1), listDue: pacing.NewSignal(), sizesDue: pacing.NewSignal(),
 		background: newMeter(), onCall: newMeter(), disks: newMeter(), volumes: map[string]*entry{},
 	}
 }

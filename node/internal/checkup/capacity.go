@@ -6,8 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -93,8 +92,8 @@ func lossText(n *cluster.Node, shortages []scheduler.Shortage, pinned bool) stri
 		return ""
 	}
 	if rest := len(parts) - maxServices; rest > 0 {
-		parts = append(parts[:maxServices], "and those of "+plural.Count(rest, "more service"))
+		parts = append(parts[:maxServices], "and those of "+humanize.Count(rest, "more service"))
 	}
 	return fmt.Sprintf("if %s fails, no other node can take these replicas: %s",
-		nodename.Of(n), strings.Join(parts, ", "))
+		n.Name(), strings.Join(parts, ", "))
 }

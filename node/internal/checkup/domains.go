@@ -10,7 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/https/certificates"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
@@ -50,7 +50,7 @@ func Domains(snap *cluster.Snapshot, now time.Time) (found []problems.Finding) {
 		}
 	}
 	if valid > 0 {
-		found = append(found, problems.Good(check, "%s with a valid certificate", plural.Count(valid, "name")))
+		found = append(found, problems.Good(check, "%s with a valid certificate", humanize.Count(valid, "name")))
 	}
 	return found
 }

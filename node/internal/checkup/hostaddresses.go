@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
@@ -38,5 +38,5 @@ func firstPorts(all []string) string {
 	if len(all) <= most {
 		return strings.Join(all, ", ")
 	}
-	return strings.Join(all[:most], ", ") + " and " + plural.Count(len(all)-most, "other port")
+	return strings.Join(all[:most], ", ") + " and " + humanize.Count(len(all)-most, "other port")
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
@@ -51,7 +51,7 @@ func Images(snap *cluster.Snapshot, now time.Time) (found []problems.Finding) {
 	}
 	if len(list) > 0 && len(found) == 0 {
 		found = append(found, problems.Good(imagesCheck, "every manager has %s (%s)",
-			plural.Count(len(list), "image"), units.BytesSize(float64(storedimages.Size(snap)))))
+			humanize.Count(len(list), "image"), units.BytesSize(float64(storedimages.Size(snap)))))
 	}
 	if unused := storedimages.Unused(snap, now); len(unused) > 0 {
 		found = append(found, problems.Note(imagesCheck,
@@ -65,5 +65,5 @@ func someImages(titles []string) string {
 	if len(titles) <= maxImages {
 		return "image " + strings.Join(titles, ", ")
 	}
-	return "image " + strings.Join(titles[:maxImages], ", ") + " and " + plural.Count(len(titles)-maxImages, "other")
+	return "image " + strings.Join(titles[:maxImages], ", ") + " and " + humanize.Count(len(titles)-maxImages, "other")
 }

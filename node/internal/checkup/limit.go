@@ -3,7 +3,7 @@ package checkup
 import (
 	"slices"
 
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
@@ -34,5 +34,5 @@ func limit(all []problems.Finding) []problems.Finding {
 	rest := len(all) - maxServices
 	return append(all[:maxServices:maxServices],
 		problems.Bad(all[0].Check, "See 'miniswarm service ls'.", "and %s, not listed here",
-			plural.Count(rest, "more service")))
+			humanize.Count(rest, "more service")))
 }

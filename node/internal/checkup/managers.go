@@ -9,7 +9,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -107,7 +106,7 @@ func waitingForPromotion(snap *cluster.Snapshot, members []protocol.Member) (nam
 	for n := range snap.Nodes() {
 		isMember := slices.ContainsFunc(members, func(m protocol.Member) bool { return m.NodeID == n.ID })
 		if n.Spec.Role == swarm.NodeRoleManager && n.Status.State == swarm.NodeStateReady && !isMember {
-			names = append(names, nodename.Of(n))
+			names = append(names, n.Name())
 		}
 	}
 	slices.Sort(names)

@@ -8,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/rollout/members"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -47,7 +46,7 @@ func ReplicatedStores(snap *cluster.Snapshot) (found []problems.Finding) {
 			if advice := howToSeparate(snap, together, available, byNode); advice != "" {
 				found = append(found, problems.Bad("replicated stores", advice,
 					"%d of the %d members of a replicated store run on %s (%s); if that node fails, the store loses "+
-						"its majority%s", len(together), len(store), nodename.In(snap, node), strings.Join(names, ", "),
+						"its majority%s", len(together), len(store), snap.NodeName(node), strings.Join(names, ", "),
 					members.DetectionNote(together[0])))
 			}
 		}
@@ -79,7 +78,7 @@ func howToSeparate(
 				return fmt.Sprintf("Move a member: 'miniswarm volume move %s %s'.", volumes[0], problems.Reference(snap, n))
 			}
 			return fmt.Sprintf("Make the data of %s available on %s, and add a constraint for that node.",
-				s.Spec.Name, nodename.Of(n))
+				s.Spec.Name, n.Name())
 		}
 	}
 	return advice

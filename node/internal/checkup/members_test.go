@@ -9,7 +9,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 )
 
@@ -38,7 +37,7 @@ func TestReplicatedStores(t *testing.T) {
 		must(w.Join(make([]simulate.Machine, tc.nodes)...))
 		for _, id := range []string{"db1", "db2", "db3"} {
 			s := &cluster.Service{}
-			s.ID, s.Spec.Name, s.Spec.Labels = id, id, map[string]string{stacklabel.Key: "app"}
+			s.ID, s.Spec.Name, s.Spec.Labels = id, id, map[string]string{cluster.LabelStack: "app"}
 			s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
 			s.Spec.TaskTemplate = swarm.TaskSpec{
 				Placement:     &swarm.Placement{Constraints: tc.constraints},

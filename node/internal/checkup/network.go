@@ -18,9 +18,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
@@ -89,11 +88,11 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []proble
 	case before.Repairs > 0 && time.Since(before.RepairedAt) < repairRemembered:
 		f = problems.Bad(checkDataPlane, others,
 			"another program changed networking rules; they were repaired %s ago (%s since the daemon started): %s",
-			time.Since(stats.RepairedAt).Round(time.Second), plural.Count(int(stats.Repairs), "repair"), stats.Repaired)
+			time.Since(stats.RepairedAt).Round(time.Second), humanize.Count(int(stats.Repairs), "repair"), stats.Repaired)
 	default:
 		f = problems.Good(checkDataPlane, "networking is up to date: %s, %s, %s",
-			plural.Count(stats.Ports, "published port"), plural.Count(stats.Backends, "replica"),
-			plural.Count(stats.Networks, "network"))
+			humanize.Count(stats.Ports, "published port"), humanize.Count(stats.Backends, "replica"),
+			humanize.Count(stats.Networks, "network"))
 	}
 	own, _ := hostaddr.All() // the check of the data plane fails too if devices cannot be listed
 	return slices.Concat([]problems.Finding{f}, engineRules(ctx, mesh), hostAddresses(stats.HostPorts, own),
@@ -171,7 +170,7 @@ func peers(ctx context.Context, mesh *ingress.Mesh, stats ingress.Stats) []probl
 			"1. Start the listed machines, or run 'miniswarm start' on them. 2. Open the data path port between all "+
 				"nodes, also in your provider's firewall (by default 4789/udp, and 4790/udp for WireGuard). "+
 				"3. Disable source NAT for these packets: nodes accept them only from each other's addresses.",
-			"no response through the overlay network tunnel from %s: %s", plural.Count(len(silent), "node"),
+			"no response through the overlay network tunnel from %s: %s", humanize.Count(len(silent), "node"),
 			strings.Join(silent, ", "))}
 	}
 	tunneled := stats.Peers[ingress.WayWireGuard]
@@ -197,7 +196,7 @@ func allRespond(vxlan, tunneled int) string {
 func NamePeers(snap *cluster.Snapshot, findings []problems.Finding) {
 	var names []string
 	for n := range snap.Nodes() {
-		names = append(names, n.ID, nodename.Of(n))
+		names = append(names, n.ID, n.Name())
 	}
 	r := strings.NewReplacer(names...)
 	for i := range findings {

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -206,7 +206,7 @@ func Managers(responses []ManagerResponse, untrustedHint string) (out []problems
 func formatRoughDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 	if d >= 2*day {
-		return plural.Count(int(d/day), "day")
+		return humanize.Count(int(d/day), "day")
 	}
 	return d.Round(time.Minute).String()
 }

@@ -10,8 +10,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/release"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
@@ -41,7 +40,7 @@ func RootRotation(snap *cluster.Snapshot, now time.Time) []problems.Finding {
 	}
 	if now.Sub(c.UpdatedAt) < rotationTime {
 		return []problems.Finding{problems.Good(check,
-			"in progress: %s yet to get a new certificate", plural.Count(len(waiting), "node"))}
+			"in progress: %s yet to get a new certificate", humanize.Count(len(waiting), "node"))}
 	}
 	return []problems.Finding{problems.Bad(check,
 		"Start the listed nodes that are down; run 'miniswarm doctor' on the other listed nodes. "+
@@ -59,7 +58,7 @@ func Versions(mixed map[string][]string) []problems.Finding {
 	for _, version := range slices.SortedFunc(maps.Keys(mixed), release.Compare) {
 		names := mixed[version]
 		if len(names) > 5 {
-			names = []string{plural.Count(len(names), "node")}
+			names = []string{humanize.Count(len(names), "node")}
 		}
 		parts = append(parts, version+" on "+strings.Join(names, ", "))
 	}
@@ -73,7 +72,7 @@ func TooOld(snap *cluster.Snapshot) []problems.Finding {
 	var old []string
 	for n := range snap.Nodes() {
 		if n.TooOld() {
-			old = append(old, nodename.Of(n))
+			old = append(old, n.Name())
 		}
 	}
 	if len(old) == 0 {
@@ -82,20 +81,20 @@ func TooOld(snap *cluster.Snapshot) []problems.Finding {
 	slices.Sort(old)
 	return []problems.Finding{problems.Broken("versions", "Upgrade miniswarm there: see docs/upgrading.md.",
 		"miniswarm on %s is older than %s: such a node gets no new tasks, and such a manager blocks changes",
-		plural.FirstFew(old, 5), cluster.MinFeatureLevel.MinVersion())}
+		humanize.FirstFew(old, 5), cluster.MinFeatureLevel.MinVersion())}
 }
 
 // Unreported is the finding about a node that is ready but sent no report. A wrong clock may be the reason.
 func Unreported(n *cluster.Node, clockAhead time.Duration, err error) problems.Finding {
-	checkThere := "'miniswarm doctor' on " + nodename.Of(n) + "."
+	checkThere := "'miniswarm doctor' on " + n.Name() + "."
 	if clockAhead.Abs() >= clockWarning {
-		f := Clock(nodename.Of(n)+"'s", clockAhead)
+		f := Clock(n.Name()+"'s", clockAhead)
 		f.Says = fmt.Sprintf("%s, and doctor could not check anything else on that node: %v", f.Says, err)
 		f.Cure += " Then run " + checkThere
 		return f
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return timedcheck.TimedOut("nodes", "%s is ready, but the request for its report timed out", nodename.Of(n))
+		return timedcheck.TimedOut("nodes", "%s is ready, but the request for its report timed out", n.Name())
 	}
-	return problems.Bad("nodes", "Run "+checkThere, "%s is ready but sent no report: %v", nodename.Of(n), err)
+	return problems.Bad("nodes", "Run "+checkThere, "%s is ready but sent no report: %v", n.Name(), err)
 }

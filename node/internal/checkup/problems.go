@@ -6,8 +6,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/health/notify"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -37,7 +36,7 @@ func Problems(
 	for n := range snap.Nodes() {
 		for _, f := range problems.List(reports[n.ID].Findings) {
 			if !hasSubject(list, problems.NodeSubject(n.ID)) && (f.Check != checkManagers || !managerMissing) {
-				f.Says = nodename.Of(n) + ": " + f.Says
+				f.Says = n.Name() + ": " + f.Says
 				ofNodes = append(ofNodes, f.About(onNode+n.ID+"/"+f.Subject).At(n.ID))
 			}
 		}
@@ -91,5 +90,5 @@ func Notifications(snap *cluster.Snapshot, refused error) []problems.Finding {
 			"%v", refused).About(check)}
 	}
 	return []problems.Finding{problems.Good(check, "failures are reported to %s; %s open", notify.Receiver(n.URL),
-		plural.Count(len(n.Alerts), "alert"))}
+		humanize.Count(len(n.Alerts), "alert"))}
 }

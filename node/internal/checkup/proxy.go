@@ -1,7 +1,7 @@
 package checkup
 
 import (
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
 )
@@ -26,7 +26,7 @@ func Proxy(st proxyhost.Status) []problems.Finding {
 		f = problems.Bad(check, readLog, "the reverse proxy is running (pid %d), but: %v", st.PID, st.Err)
 	case st.Restarts > 0:
 		f = problems.Note(check, "running (pid %d); it has crashed %s since the daemon started (see the daemon's log)",
-			st.PID, plural.Count(int(st.Restarts), "time"))
+			st.PID, humanize.Count(int(st.Restarts), "time"))
 	default:
 		f = problems.Good(check, "serving domains on ports 80 and 443 (pid %d)", st.PID)
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumetransfer"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
@@ -81,7 +80,7 @@ func EarlyExpiries(snap *cluster.Snapshot, all []volumetransfer.EarlyExpiry) (fo
 		found = append(found, problems.Bad(volumesCheck,
 			"Free space there or enlarge the disk, or more will be deleted. This warning ends after a day.",
 			"the disk of %s was nearly full, so outdated volumes were deleted before their 7 days had passed: %s",
-			nodename.In(snap, node), someOf(byNode[node], text)).About("expired/"+node).At(node))
+			snap.NodeName(node), someOf(byNode[node], text)).About("expired/"+node).At(node))
 	}
 	return found
 }

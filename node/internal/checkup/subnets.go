@@ -6,7 +6,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 )
@@ -75,7 +74,7 @@ func Subnets(snap *cluster.Snapshot) (out []problems.Finding) {
 			found := hostrange.Overlapping(ranges[n], subnet)
 			if len(found) > 0 && (n.Attachments[net.ID] == "" || !hostrange.Reported(n)) {
 				out = append(out, problems.Bad(checkSubnets, hint, "subnet %v of network %s overlaps with %v of node %s",
-					subnet, net.Spec.Name, found[0], nodename.Of(n)))
+					subnet, net.Spec.Name, found[0], n.Name()))
 				break
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -43,11 +43,11 @@ func Volumes(snap *cluster.Snapshot, l *volumelist.List) []problems.Finding {
 		found = append(found, problems.Bad(volumesCheck,
 			"Remove volumes that you no longer need: 'docker volume ls' there.",
 			"node %s has %s beyond the %d that it reports; a new service does not find those",
-			node, plural.Count(l.Omitted[node], "unused volume"), volumereport.Limit))
+			node, humanize.Count(l.Omitted[node], "unused volume"), volumereport.Limit))
 	}
 	if problems.Worst(found) == problems.Ok {
 		sameName := func(a, b volumelist.Entry) bool { return a.Name == b.Name }
-		names := plural.Count(len(slices.CompactFunc(slices.Clone(l.Volumes), sameName)), "volume")
+		names := humanize.Count(len(slices.CompactFunc(slices.Clone(l.Volumes), sameName)), "volume")
 		found = append(found, problems.Good(volumesCheck, "%s; no disk is known to be nearly full", names))
 	}
 	return found

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/ingress"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
@@ -91,4 +91,4 @@ func wireGuard(s ingress.TunnelStatus, now time.Time) []problems.Finding {
 	return out
 }
 
-func listSome(all []string) string { return plural.FirstFew(all, maxListed) }
+func listSome(all []string) string { return humanize.FirstFew(all, maxListed) }

@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 	"github.com/miniswarm/miniswarm/raftstore"
+	"github.com/miniswarm/miniswarm/raftstore/transporttest"
 )
 
 var (
@@ -165,7 +166,7 @@ func TestErrorsNameTheDamage(t *testing.T) {
 		ClusterID: "c1",
 		Addr:      "192.0.2.1:2377",
 		Bootstrap: true,
-		Transport: raftstore.Alone(),
+		Transport: transporttest.Alone(),
 		Key:       key,
 	})
 	must(t, err)

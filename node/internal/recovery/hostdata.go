@@ -8,7 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -71,7 +71,7 @@ func addNestedPlaces(snap *cluster.Snapshot, places map[volumeplace.Place]bool) 
 		}
 		for _, v := range n.Volumes() {
 			inner, ok := hostdata.Find(snap, v.Name)
-			if ok && subpath.Within(inner.Path, outer.Path) && !snap.Volume(v.Name).OutdatedOn(n.ID) {
+			if ok && pathname.Within(inner.Path, outer.Path) && !snap.Volume(v.Name).OutdatedOn(n.ID) {
 				places[volumeplace.Place{Volume: v.Name, Node: n.ID}] = true
 			}
 		}

@@ -13,7 +13,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -226,7 +225,7 @@ func (p *Plan) refuseSurvivors(snap *cluster.Snapshot) error {
 		if p.survivors[n.ID] {
 			return apierror.Conflict("manager %s of this cluster still answers at %s, so its services would run twice, "+
 				"each on its own data. Switch the old machines off, or add --trial to try the backup; "+
-				"--force recovers anyway", nodename.Of(n), n.ManagerAddr)
+				"--force recovers anyway", n.Name(), n.ManagerAddr)
 		}
 	}
 	return nil

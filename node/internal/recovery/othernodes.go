@@ -9,7 +9,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 )
@@ -44,7 +43,7 @@ func (p *Plan) otherNodes(snap *cluster.Snapshot, now time.Time) (changes []clus
 		case isManager && !p.survivors[o.ID]:
 		case isManager || dispatcher.Awaited(o) || needRejoin && mayRunTasks(o):
 			n.Status.State, n.Status.Message = swarm.NodeStateUnknown, awaitedMessage(p.state.AdvertiseAddr)
-			r.Awaited = append(r.Awaited, nodename.Of(o))
+			r.Awaited = append(r.Awaited, o.Name())
 			r.AwaitedMinutes = int(dispatcher.RejoinWait.Minutes())
 		default:
 			continue

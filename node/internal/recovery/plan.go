@@ -25,7 +25,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumetransfer"
 	"github.com/miniswarm/miniswarm/manager/backup"
@@ -177,7 +177,7 @@ func (p *Plan) describeSource(from *Source) {
 	slices.Sort(r.Known)
 	if w := from.full; w != nil && !p.all && len(w.index.Volumes) > 0 {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("the backup also has %s, which only --all restores; "+
-			"'miniswarm volume import VOLUME NODE --from-backup FILE' takes one", plural.Count(len(w.index.Volumes), "volume")))
+			"'miniswarm volume import VOLUME NODE --from-backup FILE' takes one", humanize.Count(len(w.index.Volumes), "volume")))
 	}
 	r.Term, r.Index, r.Committed, r.LastChange = s.Term, s.Index, s.Committed, s.LastChange()
 }
@@ -357,12 +357,12 @@ func imageWarnings(snap *cluster.Snapshot, stateDir string, full *fullBackup) (w
 	if n := imagestore.Lacking(dir, snap, arriving); n > 0 {
 		warnings = append(warnings, fmt.Sprintf("this machine lacks %s that the cluster keeps: "+
 			"push them or deploy their stacks again, or copy the files in %s from a former manager before it rejoins",
-			plural.Count(n, "image"), dir))
+			humanize.Count(n, "image"), dir))
 	}
 	if n := imagestore.Unrecorded(dir, snap); n > 0 {
 		warnings = append(warnings, fmt.Sprintf("%s has %s of images that the recovered cluster does not know, such "+
 			"as those pushed after the backup; they are deleted an hour after the daemon starts: "+
-			"push them or deploy their stacks again, or copy the directory first", dir, plural.Count(n, "file")))
+			"push them or deploy their stacks again, or copy the directory first", dir, humanize.Count(n, "file")))
 	}
 	return warnings
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/backup/contents"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/network/nodenetwork"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -32,7 +31,7 @@ func (w *fullBackup) describe(
 ) *backup.Restored {
 	r := &backup.Restored{}
 	for n := range before.Nodes() {
-		r.Forgotten = append(r.Forgotten, nodename.Of(n))
+		r.Forgotten = append(r.Forgotten, n.Name())
 	}
 	for _, v := range w.index.Volumes {
 		named := backup.RestoredVolume{Name: v.Name, Node: v.Node, Size: v.Size, Path: v.Path}
@@ -97,7 +96,7 @@ func awaitedData(
 		}
 		others := len(skipped)
 		for _, p := range places {
-			old := nodename.In(before, p.Node)
+			old := before.NodeName(p.Node)
 			text := fmt.Sprintf("a replica waits for its volume %s from %s", p.Volume, old)
 			same := func(v backup.RestoredVolume) bool { return v.Name == p.Volume && v.Node == old }
 			if slices.ContainsFunc(r.Namesakes, same) {

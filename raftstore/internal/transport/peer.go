@@ -16,8 +16,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
@@ -27,7 +27,7 @@ type httpPeer struct {
 	member protocol.Member
 	local  Local
 	stop   context.CancelFunc
-	wake   wakeup.Signal
+	wake   pacing.Signal
 
 	mu        sync.Mutex // guards all below
 	addr      string     // where the next connection goes

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 )
 
 // Another manager may refuse this one's Raft connection with an HTTP error, for example after a demotion. This file
@@ -38,7 +38,7 @@ func responseError(resp *http.Response) error {
 // refusals decides which failed attempts to connect to one peer are logged as warnings.
 type refusals struct {
 	began, last time.Time // of the first and the latest refusal in a row
-	throttle    logthrottle.Failure
+	throttle    pacing.Failure
 }
 
 // note records a failed attempt. It reports whether to warn, and for how long the peer has refused. A peer that is down

@@ -26,7 +26,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/fullbackup"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
@@ -257,7 +257,7 @@ func countObjects(counts map[string]int) string {
 			name = "volume record"
 		}
 		if n := counts[kind.String()]; n > 0 {
-			parts = append(parts, plural.Count(n, name))
+			parts = append(parts, humanize.Count(n, name))
 		}
 	}
 	return strings.Join(parts, ", ")

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
@@ -26,7 +26,7 @@ func printRestored(r *backup.Restored, line func(label, format string, args ...a
 	}
 	volumes := func(all []backup.RestoredVolume, remark string) (texts []string) {
 		for _, v := range all {
-			text := fmt.Sprintf("%s from %s (%s)", v.Name, v.Node, bytesize.Text(v.Size))
+			text := fmt.Sprintf("%s from %s (%s)", v.Name, v.Node, humanize.Bytes(v.Size))
 			if v.Path != "" {
 				text += " for " + v.Path
 			}

@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/fullbackup"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 	"github.com/miniswarm/miniswarm/manager/backup"
@@ -111,7 +111,7 @@ func saveFullBackup(
 	if err != nil {
 		return r, cmdenv.WithAdvice(err, c)
 	}
-	fmt.Fprintf(e.Stderr, "Wrote %s to %s.\n%s%s", bytesize.Text(r.Bytes), r.Where, describeState(r.Manifest),
+	fmt.Fprintf(e.Stderr, "Wrote %s to %s.\n%s%s", humanize.Bytes(r.Bytes), r.Where, describeState(r.Manifest),
 		r.Summarize())
 	return r, r.Err()
 }

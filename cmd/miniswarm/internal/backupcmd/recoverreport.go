@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
@@ -60,7 +60,7 @@ func printReport(w io.Writer, r *backup.Report) {
 	line("Kept", "%s, the CA, join tokens", countObjects(r.Objects))
 	if r.Backup == nil && r.Index > r.Committed {
 		line("", "also the last %s, whose confirmation by a majority is not on this disk (that is normal)",
-			plural.Count(int(r.Index-r.Committed), "change"))
+			humanize.Count(int(r.Index-r.Committed), "change"))
 		line("", "If a command failed when the majority was lost, check whether it took effect after all.")
 	}
 	line("Lost", "%s", cmp.Or(r.MayMiss, "nothing"))

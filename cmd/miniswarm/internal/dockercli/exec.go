@@ -22,7 +22,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/base/localpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
@@ -178,7 +178,7 @@ func newReplicaCLI(dc command.Cli) *replicaCLI {
 // replicaOf returns the replica in REPLICA:PATH, or "" for a path on this machine. As with Docker, a path on this
 // machine begins with / or . or has no colon; on Windows it may also begin with a drive or a backslash.
 func replicaOf(system, arg string) string {
-	if strings.HasPrefix(localpath.ForNode(system, arg), "/") || strings.HasPrefix(arg, ".") {
+	if strings.HasPrefix(pathname.ForNode(system, arg), "/") || strings.HasPrefix(arg, ".") {
 		return ""
 	}
 	name, _, found := strings.Cut(arg, ":")

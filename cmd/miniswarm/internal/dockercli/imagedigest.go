@@ -13,8 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/image/imagepin"
-	"github.com/miniswarm/miniswarm/internal/image/registryerror"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 )
 
 // imageResolver gives images their tag, digest and platforms, for real requests and dry runs alike. Docker's client
@@ -55,14 +54,14 @@ func (r *imageResolver) resolve(
 	}
 	image := t.ContainerSpec.Image
 	found, err := r.ask(ctx, cl, image, auth)
-	if registryerror.IsRateLimited(err) {
-		kept := imagepin.Keep(t, old, "") != ""
-		return []string{rateLimitWarning(image, kept, imagepin.HasDigest(*t))}
+	if imageref.IsRateLimited(err) {
+		kept := imageref.Keep(t, old, "") != ""
+		return []string{rateLimitWarning(image, kept, imageref.HasDigest(*t))}
 	}
 	if err != nil {
 		cause := "its registry did not return the current one (" +
 			strings.TrimPrefix(err.Error(), "Error response from daemon: ") + ")"
-		return []string{cmp.Or(imagepin.Keep(t, old, cause), imagepin.NoDigestWarning(image))}
+		return []string{cmp.Or(imageref.Keep(t, old, cause), imageref.NoDigestWarning(image))}
 	}
 	if _, pinned := named.(reference.Digested); !pinned {
 		t.ContainerSpec.Image += "@" + found.Descriptor.Digest.String()

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/client/imagebuild"
@@ -88,7 +88,7 @@ func (r *imageRow) MarshalJSON() ([]byte, error) { return formatter.MarshalJSON(
 func (r *imageRow) Name() string        { return r.name }
 func (r *imageRow) ID() string          { return imagebuild.ShortID(r.image.ID) }
 func (r *imageRow) Digest() string      { return r.image.ID }
-func (r *imageRow) Size() string        { return bytesize.Text(r.image.Size) }
+func (r *imageRow) Size() string        { return humanize.Bytes(r.image.Size) }
 func (r *imageRow) Bytes() int64        { return r.image.Size }
 func (r *imageRow) PushedAt() string    { return r.image.Pushed.Format(time.RFC3339) }
 func (r *imageRow) PushedSince() string { return imagebuild.Age(r.image.Pushed) }

@@ -14,9 +14,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/timetext"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
@@ -85,7 +85,7 @@ func stackLogs(dc command.Cli) *cobra.Command {
 			var names []string
 			seen := map[string]bool{"": true}
 			for _, s := range services {
-				switch stack := s.Spec.Labels[stacklabel.Key]; {
+				switch stack := s.Spec.Labels[cluster.LabelStack]; {
 				case len(args) == 0 && !seen[stack]:
 					names, seen[stack] = append(names, stack), true
 				case len(args) > 0 && stack == args[0]:

@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/release"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
@@ -94,7 +94,7 @@ func PrintUsage(w io.Writer, nodes []scheduler.NodeUsage) error {
 	if generic {
 		fmt.Fprint(t, "\tOTHER RESERVED")
 	}
-	cpus, size := scheduler.FormatCPUs, bytesize.Text
+	cpus, size := scheduler.FormatCPUs, humanize.Bytes
 	for _, u := range nodes {
 		fmt.Fprintf(t, "\n%s\t%s\t%d\t%s of %s\t%s\t%s of %s\t%s", screen.Plain(cmp.Or(u.Hostname, u.NodeID)),
 			screen.Plain(NodeState(&u)), u.Tasks, cpus(u.Reserved.NanoCPUs), cpus(u.Total.NanoCPUs), cpus(u.Free.NanoCPUs),

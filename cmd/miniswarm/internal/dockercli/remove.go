@@ -12,12 +12,12 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/client/converge"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/client/deploy"
@@ -109,7 +109,7 @@ func serviceIDs(ctx context.Context, cl *recordingClient, names []string) []stri
 func stackServiceIDs(ctx context.Context, cl *recordingClient, stacks []string) (ids []string) {
 	services, _ := cl.ServiceList(ctx, swarm.ServiceListOptions{}) // only for the progress
 	for _, svc := range services {
-		if slices.Contains(stacks, svc.Spec.Labels[stacklabel.Key]) {
+		if slices.Contains(stacks, svc.Spec.Labels[cluster.LabelStack]) {
 			ids = append(ids, svc.ID)
 			cl.RememberName(svc.ID, svc.Spec.Name)
 		}

@@ -14,9 +14,9 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 )
 
 // unknownService matches the errors about an unknown service. The last group is the name; the first of two is the
@@ -70,7 +70,7 @@ func SuggestServices(ctx context.Context, connect func() client.APIClient, err e
 		case len(meant) == 1:
 			err = advice.Add(err, "Did you mean '%s'?", meant[0])
 		case len(meant) > 1:
-			err = advice.Add(err, "Did you mean one of these? %s", plural.FirstFew(meant, maxSuggestions))
+			err = advice.Add(err, "Did you mean one of these? %s", humanize.FirstFew(meant, maxSuggestions))
 		}
 	}
 	return err
@@ -81,7 +81,7 @@ func SuggestServices(ctx context.Context, connect func() client.APIClient, err e
 func similarServices(word, inStack string, services []swarm.Service) []string {
 	called := map[string][]string{} // the services that a word may stand for
 	for _, s := range services {
-		full, stack := s.Spec.Name, s.Spec.Labels[stacklabel.Key]
+		full, stack := s.Spec.Name, s.Spec.Labels[cluster.LabelStack]
 		short, name := strings.TrimPrefix(full, stack+"_"), full
 		if inStack != "" {
 			name = short

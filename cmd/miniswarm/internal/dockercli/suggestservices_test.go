@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 func TestSimilarServices(t *testing.T) {
@@ -15,7 +15,7 @@ func TestSimilarServices(t *testing.T) {
 		var s swarm.Service
 		s.Spec.Name = name
 		if stack, _, inStack := strings.Cut(name, "_"); inStack {
-			s.Spec.Labels = map[string]string{stacklabel.Key: stack}
+			s.Spec.Labels = map[string]string{cluster.LabelStack: stack}
 		}
 		services = append(services, s)
 	}

@@ -26,7 +26,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -101,7 +101,7 @@ func (c *layoutCluster) deploy(l layout) {
 func (c *layoutCluster) placeFiles(project *projectfiles.Project) {
 	project.FindBinds(
 		func(_ string, m mount.Mount) (relative, mayCreate bool) {
-			return subpath.Within(m.Source, project.Dir), true
+			return pathname.Within(m.Source, project.Dir), true
 		},
 		func(source string, maySend bool, covered ...string) (local projectfiles.Local) {
 			must(c.t, c.machines["a"].do(func() error {

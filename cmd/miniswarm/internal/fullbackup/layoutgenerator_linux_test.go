@@ -10,8 +10,8 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/base/subpath"
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/pathname"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -108,7 +108,7 @@ func (l layout) generateMount(random *rand.Rand, paths []string, isInStack bool)
 func (l layout) isOrdinary() bool {
 	for _, s := range l.services {
 		for _, m := range s.mounts {
-			isBelow := func(p string) bool { return p != m.path && subpath.Within(p, m.path) && l.forms[p] != plain }
+			isBelow := func(p string) bool { return p != m.path && pathname.Within(p, m.path) && l.forms[p] != plain }
 			if m.path != "" && (s.stack == "" || m.volume != "" || slices.ContainsFunc(allPaths, isBelow)) {
 				return false
 			}
@@ -153,7 +153,7 @@ func (s layoutService) fullName() string { return strings.TrimPrefix(s.stack+"_"
 func (s layoutService) spec(base string) (spec swarm.ServiceSpec) {
 	spec.Name, spec.Labels = s.fullName(), map[string]string{}
 	if s.stack != "" {
-		spec.Labels[stacklabel.Key] = s.stack
+		spec.Labels[cluster.LabelStack] = s.stack
 	}
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
 	container := &swarm.ContainerSpec{Image: "app:1"}

@@ -10,8 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/backup/contents"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
@@ -61,7 +60,7 @@ func (r Result) Summarize() string {
 		byReason[o.Why] = append(byReason[o.Why], o.What)
 	}
 	for _, why := range slices.Sorted(maps.Keys(byReason)) {
-		what := plural.FirstFew(slices.Compact(byReason[why]), 3)
+		what := humanize.FirstFew(slices.Compact(byReason[why]), 3)
 		short.LeftOut = append(short.LeftOut, archive.Omission{What: what, Why: why})
 	}
 	return fmt.Sprintf("  Volumes   %d; 'miniswarm backup --check' has the details\n%s", len(r.Volumes), short.Describe())
@@ -71,10 +70,10 @@ func (r Result) Summarize() string {
 func (r Result) Describe() string {
 	var text strings.Builder
 	if r.ImageBytes > 0 {
-		fmt.Fprintf(&text, "  Images    %s of stored images and files\n", bytesize.Text(r.ImageBytes))
+		fmt.Fprintf(&text, "  Images    %s of stored images and files\n", humanize.Bytes(r.ImageBytes))
 	}
 	for _, v := range r.Volumes {
-		fmt.Fprintf(&text, "  Volume    %s (%s)", screen.Plain(v.Title()), bytesize.Text(v.Size))
+		fmt.Fprintf(&text, "  Volume    %s (%s)", screen.Plain(v.Title()), humanize.Bytes(v.Size))
 		if taken, ok := r.VolumeTimes[v.Dir]; ok {
 			text.WriteString(", as of " + taken.Local().Format(time.RFC3339))
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/backup/contents"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -218,13 +218,13 @@ func (r *run) recordExport(ctx context.Context, e *export) error {
 	}
 	read, all := len(r.result.Volumes), len(r.out.Index().Volumes)
 	if completesTenth := 10*read/all > 10*(read-saved)/all; completesTenth {
-		fmt.Fprintf(r.Stderr, "Read %d of %s.\n", read, plural.Count(all, "volume"))
+		fmt.Fprintf(r.Stderr, "Read %d of %s.\n", read, humanize.Count(all, "volume"))
 	}
 	if e.err == nil {
 		return nil
 	}
 	if ctx.Err() == nil {
-		r.warn("Cannot save " + plural.FirstFew(locations(volumes[saved:]), 1) + ": " + reason(e.err))
+		r.warn("Cannot save " + humanize.FirstFew(locations(volumes[saved:]), 1) + ": " + reason(e.err))
 	}
 	var lost []archive.Omission
 	for _, v := range volumes[saved:] {

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
-	"github.com/miniswarm/miniswarm/internal/base/shellword"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
@@ -31,7 +31,7 @@ func NameFlag(address string) string {
 	if name == cmp.Or(os.Getenv(envLabName), defaultLab) {
 		return ""
 	}
-	return " --name " + shellword.Of(name)
+	return " --name " + humanize.ShellWord(name)
 }
 
 // Hosts returns the hosts of the lab that the command line or the environment names.

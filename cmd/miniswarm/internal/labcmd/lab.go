@@ -21,8 +21,8 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
-	"github.com/miniswarm/miniswarm/internal/base/shellword"
 	"github.com/miniswarm/miniswarm/internal/lab"
 )
 
@@ -213,7 +213,7 @@ func labFlagsText(c *cli.Context) string {
 	out := ""
 	for _, f := range []string{"name", "state-dir"} {
 		if c.IsSet(f) {
-			out += " --" + f + " " + shellword.Of(c.String(f))
+			out += " --" + f + " " + humanize.ShellWord(c.String(f))
 		}
 	}
 	return out
@@ -419,7 +419,7 @@ func labEnv(e *cmdenv.Env) *cli.Command {
 					vars = append(vars, [2]string{EnvRoot, root})
 				}
 				for _, v := range vars {
-					fmt.Fprintf(e.Stdout, "export %s=%s\n", v[0], shellword.Quote(v[1]))
+					fmt.Fprintf(e.Stdout, "export %s=%s\n", v[0], humanize.ShellQuote(v[1]))
 				}
 				return nil
 			})(c)

@@ -14,7 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 )
 
 // errLeftOut is for an entry that this machine cannot have. The copy goes on without it.
@@ -37,7 +37,7 @@ func Merge(ctx context.Context, dir string, r io.Reader, from, to string, progre
 		if err == io.EOF && len(leftOut) > 0 {
 			return u.size, fmt.Errorf("it lacks %s, such as %q: the client skips links, devices, and names that are "+
 				"invalid or ambiguous on this system; for an archive with all of them, copy to -",
-				plural.Count(len(leftOut), "file"), leftOut[0])
+				humanize.Count(len(leftOut), "file"), leftOut[0])
 		} else if err == io.EOF {
 			return u.size, nil
 		} else if err != nil {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/study/comparison"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
@@ -81,7 +81,7 @@ func compareStrategies(e *cmdenv.Env, c *cli.Context, s *scenario.Scenario, stra
 		}
 		_ = table.Flush() // out.Flush reports errors
 		fmt.Fprintf(out, "\nEach figure is the mean of %s, with the lowest and the highest if they differ.\n",
-			plural.Count(len(seeds), "seed"))
+			humanize.Count(len(seeds), "seed"))
 	default:
 		for i := 0; i < len(columns) && err == nil; i++ {
 			err = clikit.PrintFormatted(out, format, columns[i])

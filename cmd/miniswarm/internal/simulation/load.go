@@ -21,7 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/errortext"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
@@ -162,7 +162,7 @@ func measureLoads(e *cmdenv.Env, c *cli.Context, s *scenario.Scenario, loads sce
 			cores := max(1, math.Round(now.CPU.Or(0)/float64(max(1, now.Sampled))))
 			loads[name].Cores = &cores
 			fmt.Fprintf(notes, "A replica uses %s at most, according to its diagnosed bottleneck.\n",
-				plural.Count(int(cores), "core"))
+				humanize.Count(int(cores), "core"))
 		}
 	}
 	others := slices.DeleteFunc(stats.Services, func(use usage.ServiceStats) bool {
@@ -210,7 +210,7 @@ func comparePolicies(e *cmdenv.Env, c *cli.Context, s *scenario.Scenario, then s
 	for i, o := range outcomes {
 		if i == 0 || o.Service != outcomes[i-1].Service {
 			fmt.Fprintf(out, "This is for %s with %.6g CPUs in all, and %s of CPU time for a request to %s (--cost).\n",
-				plural.Count(o.Nodes, "node"), o.CPUs, scenario.Took(o.CostSeconds), o.Service)
+				humanize.Count(o.Nodes, "node"), o.CPUs, scenario.Took(o.CostSeconds), o.Service)
 			fmt.Fprintln(out, clikit.Choose(o.Cores > 0,
 				fmt.Sprintf("A replica uses at most %g of them (--cores).", o.Cores),
 				"A replica can use all cores of its node, up to its limit. If the program is "+
@@ -285,7 +285,7 @@ func (t simulationText) load(l scenario.LoadResult) {
 	if l.Last.Level == 0 {
 		return
 	}
-	t.linef("  At the end:  %s. %s", plural.Count(l.Last.Running, "replica"), scenario.DescribeSecond(l.Last))
+	t.linef("  At the end:  %s. %s", humanize.Count(l.Last.Running, "replica"), scenario.DescribeSecond(l.Last))
 	t.linef("  Diagnosis:   %s", bottleneck.Sentence(l.Verdict))
 	if l.Autoscale != "" {
 		t.linef("  Autoscaling: %s", l.Autoscale)
@@ -302,12 +302,12 @@ func (t simulationText) need(r *scenario.Result, l scenario.LoadResult, need siz
 		clikit.Choose(load.Curve.End() > 0, "At the peak, ", ""), need.Rate, scenario.Took(load.Cost.Seconds()),
 		need.Cores, 100*sizing.Comfortable, l.Service)
 	for i, size := range []sizing.Size{need.Whole, need.OneLost} {
-		text := fmt.Sprintf("%s on the %s that the cluster has", plural.Count(size.Replicas, "replica"),
-			plural.Count(size.Machines, "machine"))
+		text := fmt.Sprintf("%s on the %s that the cluster has", humanize.Count(size.Replicas, "replica"),
+			humanize.Count(size.Machines, "machine"))
 		if size.Obstacle != "" {
 			text = "no answer: " + size.Obstacle
 		} else if size.Added > 0 {
-			text = fmt.Sprintf("%s on %d machines: add %d like %s (%g %s)", plural.Count(size.Replicas, "replica"),
+			text = fmt.Sprintf("%s on %d machines: add %d like %s (%g %s)", humanize.Count(size.Replicas, "replica"),
 				size.Machines, size.Added, need.Like, need.LikeCores, clikit.Choose(need.LikeCores == 1, "CPU", "CPUs"))
 		}
 		t.linef("  %-19s %s", clikit.Choose(i == 0, "With all nodes:", "With one node lost:"), text)

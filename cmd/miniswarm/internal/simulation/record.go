@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/errortext"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 )
@@ -80,7 +80,7 @@ func runRecord(e *cmdenv.Env, c *cli.Context) (err error) {
 	if err = errors.Join(err, file.close()); err != nil {
 		return fmt.Errorf("%w; recording has stopped, and the file is incomplete", err)
 	}
-	fmt.Fprintf(e.Stderr, "Recorded the cluster's state and %s of its leader.\n", plural.Count(decisions, "decision"))
+	fmt.Fprintf(e.Stderr, "Recorded the cluster's state and %s of its leader.\n", humanize.Count(decisions, "decision"))
 	return nil
 }
 

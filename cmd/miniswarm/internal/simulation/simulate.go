@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/stack"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
@@ -345,7 +345,7 @@ func runReplay(e *cmdenv.Env, c *cli.Context) error {
 			"To get some, create or scale up a service while 'miniswarm record' runs.")
 	default:
 		fmt.Fprintf(e.Stdout, "\nReplayed %s: all are the same as recorded.\n",
-			plural.Count(replay.Decisions, "decision"))
+			humanize.Count(replay.Decisions, "decision"))
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/study/comparison"
@@ -133,7 +133,7 @@ func (t simulationText) waiting(snap *cluster.Snapshot) {
 	var lines []string
 	for s := range snap.Services() {
 		if n, reason := waitingTasks(snap, s); n > 0 {
-			lines = append(lines, fmt.Sprintf("%s of %s: %s", plural.Count(n, "task"), s.Spec.Name, reason))
+			lines = append(lines, fmt.Sprintf("%s of %s: %s", humanize.Count(n, "task"), s.Spec.Name, reason))
 		}
 	}
 	if len(lines) == 0 {
@@ -170,7 +170,7 @@ func (t simulationText) figures(results []*scenario.Result) {
 		columns = append(columns, comparison.Column{Outcomes: []comparison.Outcome{comparison.OutcomeOf(r)}})
 		f, repair := r.Figures, "-"
 		if f.Unrepaired > 0 {
-			repair = plural.Count(f.Unrepaired, "replica") + " still down"
+			repair = humanize.Count(f.Unrepaired, "replica") + " still down"
 		} else if f.MostLost > 0 {
 			repair = fmt.Sprintf("%.1f", f.RepairSeconds)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/errortext"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
@@ -64,7 +64,7 @@ func (v *clusterView) text(now time.Time, width, height int) string {
 		letters[s.ID] = byte('A' + i%26)
 	}
 	head := fmt.Sprintf("%s  %s, %s, leader %s, strategy %s", now.Local().Format(time.TimeOnly),
-		plural.Count(len(nodes), "node"), plural.Count(len(services), "service"), cmp.Or(v.frame.Leader(), "none"),
+		humanize.Count(len(nodes), "node"), humanize.Count(len(services), "service"), cmp.Or(v.frame.Leader(), "none"),
 		scheduler.StrategyOf(snap.Cluster()))
 	if v.lost != nil {
 		head = "OUT OF DATE: " + errortext.FirstLine(v.lost)

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/cli/cli/streams"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
@@ -52,9 +52,9 @@ func (s *statusLine) show(what string, done, total int64) {
 	if time.Since(s.shown) < 100*time.Millisecond {
 		return
 	}
-	text := what + ": " + bytesize.Text(done)
+	text := what + ": " + humanize.Bytes(done)
 	if total > 0 {
-		text += fmt.Sprintf(" of %s (%d%%)", bytesize.Text(total), min(100, done*100/total))
+		text += fmt.Sprintf(" of %s (%d%%)", humanize.Bytes(total), min(100, done*100/total))
 	}
 	s.print(text)
 }

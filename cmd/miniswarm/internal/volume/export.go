@@ -16,8 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/atomicfile"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 )
@@ -79,10 +78,10 @@ func export(ctx context.Context, dc CLI, name string, o exportOptions) error {
 		return err
 	}
 	if o.dryRun {
-		fmt.Fprintf(dc.Out(), "Would export volume %s from %s (%s).\n", name, plan.Node, bytesize.Text(plan.Bytes))
+		fmt.Fprintf(dc.Out(), "Would export volume %s from %s (%s).\n", name, plan.Node, humanize.Bytes(plan.Bytes))
 		if len(plan.Pauses) > 0 {
 			fmt.Fprintf(dc.Out(), "Would copy it on %s first if there is room (%s free), and pause %s for at most %s.\n",
-				plan.Node, bytesize.Text(plan.Free), screen.Plain(strings.Join(plan.Pauses, ", ")), o.maxPause)
+				plan.Node, humanize.Bytes(plan.Free), screen.Plain(strings.Join(plan.Pauses, ", ")), o.maxPause)
 		}
 		return nil
 	}
@@ -116,13 +115,13 @@ func export(ctx context.Context, dc CLI, name string, o exportOptions) error {
 }
 
 func exportText(name string, plan api.ArchivePlan, r volumecopy.Result) string {
-	text := fmt.Sprintf("Exported volume %s from %s (%s).", name, plan.Node, bytesize.Text(r.Bytes))
+	text := fmt.Sprintf("Exported volume %s from %s (%s).", name, plan.Node, humanize.Bytes(r.Bytes))
 	if r.Paused > 0 {
 		text += fmt.Sprintf(" Its containers were paused for %s.", r.Paused.Round(time.Millisecond))
 	}
 	if r.OutsideLinks > 0 {
 		text += fmt.Sprintf("\nIt has %s pointing outside the volume, so its import needs --keep-outside-links.",
-			plural.Count(r.OutsideLinks, "symbolic link"))
+			humanize.Count(r.OutsideLinks, "symbolic link"))
 	}
 	return text + "\n"
 }

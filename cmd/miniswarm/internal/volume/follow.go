@@ -16,8 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/client/converge"
@@ -45,7 +44,7 @@ func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet, d
 		if plan.ID == "" {
 			continue
 		}
-		name := cmp.Or(plural.FirstFew(plan.Replicas, 1), volumesText(plan.Volumes))
+		name := cmp.Or(humanize.FirstFew(plan.Replicas, 1), volumesText(plan.Volumes))
 		line := progressLine{out: dc.Terminal(), name: name, brief: brief}
 		began, announced := time.Now(), make(map[bool]bool) // by Ended: first the data is awaited, then the replicas
 		t, err := awaitTransfer(ctx, dc, plan.ID, func(t api.Transfer) {
@@ -140,7 +139,7 @@ func reportEnd(out io.Writer, t api.Transfer, earlier bool) error {
 		return errors.Join(advice.Add(err, "The data stays on %s. Fix the cause, then repeat the command.", t.From),
 			reportReplicas(out, t, t.From))
 	case t.Kind == cluster.TransferCopy:
-		fmt.Fprintf(out, "%s has a standby copy of %s (%s).", t.To, volumes, bytesize.Text(t.Size))
+		fmt.Fprintf(out, "%s has a standby copy of %s (%s).", t.To, volumes, humanize.Bytes(t.Size))
 		if t.Paused > 0 {
 			fmt.Fprintf(out, " Its containers were paused for %s.", t.Paused.Round(time.Millisecond))
 		}

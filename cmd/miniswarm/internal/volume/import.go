@@ -14,7 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 )
 
@@ -129,10 +129,10 @@ func sendArchive(ctx context.Context, dc CLI, name, node string, in importSource
 	}
 	replaced := ""
 	if plan.Replaces {
-		replaced = fmt.Sprintf(", replacing the existing data (%s)", bytesize.Text(plan.Bytes))
+		replaced = fmt.Sprintf(", replacing the existing data (%s)", humanize.Bytes(plan.Bytes))
 	}
 	if o.dryRun {
-		fmt.Fprintf(dc.Out(), "Would import volume %s on %s (%s free)%s.\n", name, plan.Node, bytesize.Text(plan.Free),
+		fmt.Fprintf(dc.Out(), "Would import volume %s on %s (%s free)%s.\n", name, plan.Node, humanize.Bytes(plan.Free),
 			replaced)
 		return nil
 	}
@@ -146,7 +146,7 @@ func sendArchive(ctx context.Context, dc CLI, name, node string, in importSource
 	status.clear()
 	switch responded := a.Refusal != nil || a.Error != ""; {
 	case err == nil:
-		fmt.Fprintf(dc.Out(), "Imported volume %s on %s (%s)%s.\n", name, plan.Node, bytesize.Text(a.Result.Bytes),
+		fmt.Fprintf(dc.Out(), "Imported volume %s on %s (%s)%s.\n", name, plan.Node, humanize.Bytes(a.Result.Bytes),
 			replaced)
 		return nil
 	case volumecopy.CodeOf(err) == volumecopy.OutsideLink:

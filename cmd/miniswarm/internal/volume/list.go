@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
@@ -117,13 +117,13 @@ func matcher(args filters.Args) (func(volumelist.Entry) bool, error) {
 func printGaps(dc CLI, list volumelist.List) {
 	const most = 5
 	if len(list.Unknown) > 0 {
-		names := plural.FirstFew(list.Unknown, most)
+		names := humanize.FirstFew(list.Unknown, most)
 		fmt.Fprintf(dc.Err(), "Nodes with an older miniswarm do not report their volumes, "+
 			"so only those of their tasks are listed: %s.\n", names)
 	}
 	for _, node := range slices.Sorted(maps.Keys(list.Omitted)) {
 		fmt.Fprintf(dc.Err(), "A node reports at most %d volumes; %s has %s more. Run 'docker volume ls' there.\n",
-			volumereport.Limit, node, plural.Count(list.Omitted[node], "volume"))
+			volumereport.Limit, node, humanize.Count(list.Omitted[node], "volume"))
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 )
@@ -80,7 +80,7 @@ func removalText(e volumelist.Entry, dryRun bool) string {
 		return fmt.Sprintf("%s %s. The data stays on that disk.", forgot, e)
 	case e.TaskContainers > 0:
 		return fmt.Sprintf("%s %s, and %s of old tasks with their logs.", removed, e,
-			plural.Count(e.TaskContainers, "stopped container"))
+			humanize.Count(e.TaskContainers, "stopped container"))
 	}
 	return fmt.Sprintf("%s %s.", removed, e)
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 )
 
 // This file formats the plans and the progress of volume transfers. A transfer moves a volume, makes a standby copy on
@@ -35,7 +35,7 @@ func planText(p api.TransferPlan, dryRun bool, now time.Time) string {
 		return real
 	}
 	sizes := fmt.Sprintf("%s from %s to %s: %s, and %s are free there.",
-		volumes, p.From, p.To, bytesize.Text(p.Bytes), bytesize.Text(p.Free))
+		volumes, p.From, p.To, humanize.Bytes(p.Bytes), humanize.Bytes(p.Free))
 	var text, then string
 	switch {
 	case p.Done:
@@ -44,13 +44,13 @@ func planText(p api.TransferPlan, dryRun bool, now time.Time) string {
 		return fmt.Sprintf("The %s of %s from %s to %s is already in progress.", verb(p.Kind), volumes, p.From, p.To)
 	case p.Kind == cluster.TransferRestore && p.Taken.IsZero():
 		text = fmt.Sprintf("%s with the data that %s has in %s (%s).\nThe data on %s %s abandoned.",
-			tense("Continuing", "Would continue"), p.To, volumes, bytesize.Text(p.Bytes), p.From,
+			tense("Continuing", "Would continue"), p.To, volumes, humanize.Bytes(p.Bytes), p.From,
 			tense("is", "would be"))
 		then = "start on " + p.To
 	case p.Kind == cluster.TransferRestore:
 		text = fmt.Sprintf("%s from the copy of %s on %s (%s). It is from %s, %s ago.\n"+
 			"What was written on %s since then %s abandoned.", tense("Continuing", "Would continue"), volumes, p.To,
-			bytesize.Text(p.Bytes), p.Taken.Local().Format("2006-01-02 15:04:05 MST"), ageText(now.Sub(p.Taken)), p.From,
+			humanize.Bytes(p.Bytes), p.Taken.Local().Format("2006-01-02 15:04:05 MST"), ageText(now.Sub(p.Taken)), p.From,
 			tense("is", "would be"))
 		then = "start on " + p.To
 	case p.Kind == cluster.TransferCopy:
@@ -91,7 +91,7 @@ func barText(t api.Transfer) string {
 		return ""
 	}
 	done := int(min(max(t.Done, 0), t.Total) * width / t.Total)
-	text := fmt.Sprintf(" [%-*s] %s/%s", width, strings.Repeat("=", done), bytesize.Text(t.Done), bytesize.Text(t.Total))
+	text := fmt.Sprintf(" [%-*s] %s/%s", width, strings.Repeat("=", done), humanize.Bytes(t.Done), humanize.Bytes(t.Total))
 	if t.Pass > 1 {
 		text += fmt.Sprintf(", pass %d", t.Pass)
 	}

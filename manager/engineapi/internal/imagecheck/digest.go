@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/versions"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/image/imagepin"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
@@ -47,13 +47,13 @@ const (
 // digestRuleFor returns the rule for a request. old is empty for a new service.
 func digestRuleFor(version, userAgent string, spec, old swarm.ServiceSpec) digestRule {
 	client, isDocker := strings.CutPrefix(userAgent, "Docker-Client/")
-	sameTag := imagepin.SameTag(spec.TaskTemplate, old.TaskTemplate)
+	sameTag := imageref.SameTag(spec.TaskTemplate, old.TaskTemplate)
 	switch {
 	case sameTag && redeploysStack(spec, old):
 		return keepStored // with --resolve-image never or changed, the client would have sent the digest
 	case versions.LessThan(version, "1.30"):
 		return lookUp
-	case !imagepin.HasDigest(old.TaskTemplate), spec.Labels[labelStackImage] != old.Labels[labelStackImage]:
+	case !imageref.HasDigest(old.TaskTemplate), spec.Labels[labelStackImage] != old.Labels[labelStackImage]:
 		return asSent
 	case !versions.LessThan(version, "1.52") || isDocker && !versions.LessThan(client, "29"):
 		return lookUp // "service update --image" of docker 29 forgets to ask; its other commands do not
@@ -68,7 +68,7 @@ func digestRuleFor(version, userAgent string, spec, old swarm.ServiceSpec) diges
 func redeploysStack(spec, old swarm.ServiceSpec) bool {
 	image := spec.Labels[labelStackImage]
 	return image != "" && image == old.Labels[labelStackImage] &&
-		imagepin.LosesPlatforms(spec.TaskTemplate, old.TaskTemplate)
+		imageref.LosesPlatforms(spec.TaskTemplate, old.TaskTemplate)
 }
 
 // PinDigest gives the service's image a digest as digestRuleFor says. old is the service that is updated, or nil. It
@@ -78,7 +78,7 @@ func (ch *Checker) PinDigest(r *http.Request, spec *swarm.ServiceSpec, old *clus
 	image, auth := ImageOf(*spec), r.Header.Get(registry.AuthHeader)
 	task, stored := &spec.TaskTemplate, old.Spec.TaskTemplate
 	if redeploysStack(*spec, old.Spec) {
-		imagepin.KeepPlatforms(task, stored)
+		imageref.KeepPlatforms(task, stored)
 	}
 	tagged, ok := unpinned(image)
 	if !ok {
@@ -101,6 +101,6 @@ func (ch *Checker) PinDigest(r *http.Request, spec *swarm.ServiceSpec, old *clus
 			"todo", "check the image's name and the registry login")
 	case keepStored:
 	}
-	kept := imagepin.Keep(task, stored, "its registry did not return the current one")
-	return []string{cmp.Or(kept, imagepin.NoDigestWarning(image))}
+	kept := imageref.Keep(task, stored, "its registry did not return the current one")
+	return []string{cmp.Or(kept, imageref.NoDigestWarning(image))}
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
 )
@@ -46,7 +45,7 @@ func PullsForDrain(before, after *cluster.Snapshot, node string) (pulls []Pull) 
 			continue
 		}
 		pull := Pull{
-			NodeID: t.NodeID, NodeName: nodename.In(after, t.NodeID), Service: service.Spec.Name,
+			NodeID: t.NodeID, NodeName: after.NodeName(t.NodeID), Service: service.Spec.Name,
 			Image:     volumecopy.Image{Name: t.Spec.ContainerSpec.Image, Auth: t.RegistryAuth},
 			Essential: !runsElsewhere[t.ServiceID],
 		}

@@ -21,8 +21,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
-	"github.com/miniswarm/miniswarm/internal/image/registryerror"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
@@ -150,10 +150,10 @@ func (ch *Checker) RefuseMissing(ctx context.Context, c Manager, image string, l
 	defer cancel()
 	_, err := ch.engine.ImageDigest(ctx, tagged, login.Auth)
 	switch {
-	case registryerror.IsNotFound(err) && askNodes(ctx, c, image, imageIsMissing) == nil:
+	case imageref.IsNotFound(err) && askNodes(ctx, c, image, imageIsMissing) == nil:
 		return apierror.New(http.StatusUnprocessableEntity,
 			"image %s is neither in its registry nor on any node; check its name and tag, or push it first", image)
-	case registryerror.IsDenied(err) && !login.Uncertain && askNodes(ctx, c, image, imageIsMissing) == nil:
+	case imageref.IsDenied(err) && !login.Uncertain && askNodes(ctx, c, image, imageIsMissing) == nil:
 		return apierror.New(http.StatusUnprocessableEntity,
 			"image %s does not exist or needs a login: its registry denies access, and no node has it; "+
 				"check its name, or run 'docker login' and add --with-registry-auth", image)

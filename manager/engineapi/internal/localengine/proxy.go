@@ -23,7 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/routes"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/base/enginedial"
+	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
@@ -45,7 +45,7 @@ func New(address string, logger *slog.Logger) (*Engine, error) {
 		return nil, err
 	}
 	e := &Engine{address: address}
-	var dialer enginedial.Dialer
+	var dialer engineclient.Dialer
 	transport := nearestVersion{&http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return dialer.DialContext(ctx, network, addr)
@@ -97,9 +97,9 @@ func parseAddress(address string) (network, addr string, err error) {
 }
 
 func (e *Engine) unreachable(err error) error {
-	if errors.Is(err, enginedial.ErrStopped) {
+	if errors.Is(err, engineclient.ErrStopped) {
 		return apierror.New(http.StatusBadGateway, "the Docker Engine at %s does not answer: %v",
-			e.address, enginedial.ErrStopped)
+			e.address, engineclient.ErrStopped)
 	}
 	return apierror.New(http.StatusBadGateway,
 		"the Docker Engine at %s does not answer: %v; check it with 'systemctl status docker' on its machine",

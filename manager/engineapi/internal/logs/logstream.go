@@ -13,8 +13,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/pacing"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
 const (
@@ -236,7 +236,7 @@ func (s *Stream) start(ctx context.Context, t *cluster.Task, tail string, last t
 		s.mu.Lock()
 		s.active--
 		s.mu.Unlock()
-		wakeup.Send(s.ended) // follow has not seen the last one yet
+		pacing.Send(s.ended) // follow has not seen the last one yet
 	})
 }
 

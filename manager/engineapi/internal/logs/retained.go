@@ -13,7 +13,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -89,9 +88,9 @@ func (s *Stream) retainedHistories(ctx context.Context, snap *cluster.Snapshot, 
 // retainedLogsProblem says whose retained logs are missing.
 func retainedLogsProblem(h *history) string {
 	if h.retainedOn.Status.State == swarm.NodeStateDown {
-		return fmt.Sprintf("node %s is down, and may have logs of removed tasks", nodename.Of(h.retainedOn))
+		return fmt.Sprintf("node %s is down, and may have logs of removed tasks", h.retainedOn.Name())
 	}
-	return fmt.Sprintf("logs of removed tasks on %s: %v", nodename.Of(h.retainedOn), h.err)
+	return fmt.Sprintf("logs of removed tasks on %s: %v", h.retainedOn.Name(), h.err)
 }
 
 // removedTask returns as much of a task as the prefix of its lines needs.

@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 // Subject selects the tasks whose logs are read: a task, a service, or the services of a stack.
@@ -35,7 +34,7 @@ func (s Subject) includes(t *cluster.Task) bool {
 }
 
 func (s Subject) inStack(service swarm.Annotations) bool {
-	return service.Labels[stacklabel.Key] == s.Stack && (len(s.Services) == 0 ||
+	return service.Labels[cluster.LabelStack] == s.Stack && (len(s.Services) == 0 ||
 		slices.Contains(s.Services, service.Name) ||
 		slices.Contains(s.Services, strings.TrimPrefix(service.Name, s.Stack+"_")))
 }

@@ -15,8 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -75,7 +74,7 @@ func BindSources(
 			areAvoided := spec.Mode.Global == nil && spec.Mode.GlobalJob == nil
 			for _, n := range nodes[i] {
 				if missing[n][m.Source] {
-					lacking = append(lacking, nodename.In(snap, n.ID))
+					lacking = append(lacking, snap.NodeName(n.ID))
 					areAvoided = areAvoided && bindsource.Reports(n)
 				}
 			}
@@ -92,7 +91,7 @@ func BindSources(
 func missingSource(service string, m mount.Mount, lacking []string, nodes int, areAvoided bool) api.Problem {
 	const maxNames = 5
 	slices.Sort(lacking)
-	names := plural.FirstFew(lacking, maxNames)
+	names := humanize.FirstFew(lacking, maxNames)
 	text := "exists on no node that may run the service (" + names + "); create it there"
 	if len(lacking) < nodes && areAvoided {
 		text = "is missing on " + names + ", so the service cannot run there; to use those nodes, create it there"

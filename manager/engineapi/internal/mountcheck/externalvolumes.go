@@ -15,8 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/internal/volume/bindsource"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -128,7 +127,7 @@ func (m externalMount) whyMissing(snap *cluster.Snapshot) string {
 	var have, lack, unchecked []string
 	var volume string
 	for _, p := range m.places {
-		node := nodename.In(snap, p.node.ID)
+		node := snap.NodeName(p.node.ID)
 		exists, isChecked := p.node.exists[p.name]
 		if !isChecked {
 			_, exists = p.node.Volume(p.name)
@@ -152,9 +151,9 @@ func (m externalMount) whyMissing(snap *cluster.Snapshot) string {
 	volume = cmp.Or(volume, m.places[0].name)
 	where := "exists on no node that may run the service"
 	if mayExist {
-		where = "does not exist on " + plural.FirstFew(lack, maxNames)
+		where = "does not exist on " + humanize.FirstFew(lack, maxNames)
 	} else if len(unchecked) > 0 {
-		where = "was not found (" + plural.FirstFew(unchecked, maxNames) + " could not be checked)"
+		where = "was not found (" + humanize.FirstFew(unchecked, maxNames) + " could not be checked)"
 	}
 	return fmt.Sprintf("mount %q: the external volume %s %s; check the name with 'miniswarm volume ls', run "+
 		"'docker volume create %[2]s' where the service runs, with the driver and options that it needs, or remove "+

@@ -15,7 +15,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/admit"
 	"github.com/miniswarm/miniswarm/internal/access/caller"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -113,7 +112,7 @@ func describePaths(
 // storedSources returns what is known of a node without asking it.
 func storedSources(snap *cluster.Snapshot, n *cluster.Node, req api.SourcesRequest) api.NodeSources {
 	out := api.NodeSources{
-		ID: n.ID, Name: nodename.In(snap, n.ID), Drained: n.Spec.Availability == swarm.NodeAvailabilityDrain,
+		ID: n.ID, Name: snap.NodeName(n.ID), Drained: n.Spec.Availability == swarm.NodeAvailabilityDrain,
 		Silent: true, Allowed: cluster.Allowed(n),
 	}
 	for _, service := range slices.Sorted(maps.Keys(req.Constraints)) {

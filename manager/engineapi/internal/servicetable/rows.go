@@ -14,9 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
@@ -45,7 +43,7 @@ func Of(snap *cluster.Snapshot, stack string, responding ...cluster.Domain) []ap
 func rows(snap, actual *cluster.Snapshot, stack string, responding ...cluster.Domain) (table []api.ServiceRow) {
 	var services []*cluster.Service
 	for svc := range snap.Services() {
-		if svc.Spec.Labels[stacklabel.Key] == stack && svc.Spec.TaskTemplate.ContainerSpec != nil {
+		if svc.Spec.Labels[cluster.LabelStack] == stack && svc.Spec.TaskTemplate.ContainerSpec != nil {
 			services = append(services, svc)
 		}
 	}
@@ -53,7 +51,7 @@ func rows(snap, actual *cluster.Snapshot, stack string, responding ...cluster.Do
 	for _, svc := range services {
 		s := service{Service: svc, snap: snap, stack: services, tasks: currentTasks(snap, svc)}
 		for _, t := range s.tasks {
-			s.nodes = append(s.nodes, nodename.In(snap, t.NodeID))
+			s.nodes = append(s.nodes, snap.NodeName(t.NodeID))
 		}
 		s.nodes = slices.Compact(slices.Sorted(slices.Values(s.nodes)))
 		isActual := func(t *cluster.Task) bool { return actual.Task(t.ID) != nil }
@@ -101,7 +99,7 @@ func currentTasks(snap *cluster.Snapshot, svc *cluster.Service) (live []*cluster
 func (s service) row() api.ServiceRow {
 	row := api.ServiceRow{Service: s.Spec.Name, Nodes: cmp.Or(strings.Join(s.nodes, ", "), "-"), CheckedBy: s.checkedBy()}
 	if len(s.nodes) > maxNodes {
-		row.Nodes = plural.Count(len(s.nodes), "node")
+		row.Nodes = humanize.Count(len(s.nodes), "node")
 	}
 	row.Data, row.Notes = s.data()
 	if g, isMember := volumeplace.GroupOf(&s.Spec); isMember && s.replicasIn(g) > 1 {

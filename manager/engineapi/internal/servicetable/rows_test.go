@@ -13,7 +13,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
@@ -45,7 +44,7 @@ func preview(t *testing.T, edits ...edit) api.ServiceRow {
 		t.Fatal(err)
 	}
 	spec := swarm.ServiceSpec{
-		Annotations:  swarm.Annotations{Name: "s_app", Labels: map[string]string{stacklabel.Key: "s"}},
+		Annotations:  swarm.Annotations{Name: "s_app", Labels: map[string]string{cluster.LabelStack: "s"}},
 		TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "app"}},
 	}
 	for _, edit := range edits {

@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
@@ -24,7 +23,7 @@ func TestWrittenDataOfACrashLoop(t *testing.T) {
 	} {
 		n, svc, failed, next := &cluster.Node{}, &cluster.Service{}, &cluster.Task{}, &cluster.Task{}
 		n.ID, n.Status.State, n.Description = "n", c.state, cluster.WithFeatureLevel(n.Description, c.level)
-		svc.ID, svc.Spec.Name, svc.Spec.Labels = "s", "wiki_web", map[string]string{stacklabel.Key: "wiki"}
+		svc.ID, svc.Spec.Name, svc.Spec.Labels = "s", "wiki_web", map[string]string{cluster.LabelStack: "wiki"}
 		paths := []string{"/data", "/settings.php"}
 		failed.ID, failed.ServiceID, failed.NodeID, failed.Status.State = "t1", "s", "n", swarm.TaskStateFailed
 		next.ID, next.ServiceID, next.Status.State = "t2", "s", swarm.TaskStatePending

@@ -7,7 +7,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -40,7 +39,7 @@ func failingRequests(
 	var nodes []string
 	for t := range snap.TasksOfService(svc.ID) {
 		if t.Running() {
-			nodes = append(nodes, nodename.In(snap, t.NodeID))
+			nodes = append(nodes, snap.NodeName(t.NodeID))
 		}
 	}
 	slices.Sort(nodes)

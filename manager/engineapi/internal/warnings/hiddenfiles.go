@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/image/hiddenfiles"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
@@ -44,7 +43,7 @@ func hiddenFileWarnings(
 			mu.Lock()
 			defer mu.Unlock()
 			for _, m := range messages {
-				nodes[m] = append(nodes[m], nodename.In(snap, id))
+				nodes[m] = append(nodes[m], snap.NodeName(id))
 			}
 			return err
 		})

@@ -16,7 +16,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
@@ -111,7 +110,7 @@ func ForService(
 			reports = append(reports, response)
 			for _, m := range slices.Concat(response.Warnings, response.Notes) {
 				isNote[m] = slices.Contains(response.Notes, m)
-				nodes[m] = append(nodes[m], nodename.In(snap, id))
+				nodes[m] = append(nodes[m], snap.NodeName(id))
 			}
 			return err
 		})
@@ -123,11 +122,11 @@ func ForService(
 			running++
 		}
 		if isOfUpdate(svc, t) && options.StoppedFirst != nil && options.StoppedFirst(t.ID) {
-			nodes[stoppedFirstWarning] = append(nodes[stoppedFirstWarning], nodename.In(snap, t.NodeID))
+			nodes[stoppedFirstWarning] = append(nodes[stoppedFirstWarning], snap.NodeName(t.NodeID))
 		}
 		if svc.UpdateStatus != nil && t.Running() && options.Unchecked(t.ID) &&
 			statuscode.CauseOf(t) != cluster.CauseChecked {
-			nodes[uncheckedWarning] = append(nodes[uncheckedWarning], nodename.In(snap, t.NodeID))
+			nodes[uncheckedWarning] = append(nodes[uncheckedWarning], snap.NodeName(t.NodeID))
 		}
 	}
 	warnings := []api.ServiceWarning{}
