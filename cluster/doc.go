@@ -38,11 +38,11 @@
 //
 // Some released or stored names predate the manual's terms:
 //
-//   - [SpareCopy] is a standby copy of a volume.
+//   - [StandbyCopy] is a standby copy of a volume.
 //   - [AccessEntry] is an entry of the audit log.
 //   - [Grant] has the permissions of a deploy key or read-only key.
-//   - [KeptImage] finds a stored image: one that the managers store in place of a registry.
-//   - [GuardAuthor] and [HasGuardedDomain] concern access restrictions: basic auth and IP allowlists. [Guard] is
+//   - [StoredImage] finds a stored image: one that the managers store in place of a registry.
+//   - [GuardAuthor] and [HasRestrictedDomain] concern access restrictions: basic auth and IP allowlists. [Guard] is
 //     unrelated: it is a precondition of a transaction.
 //
 // # Tables

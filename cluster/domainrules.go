@@ -61,8 +61,8 @@ func HasDomainRules(labels map[string]string) bool {
 	return HasDomain(labels) && SetsDomainRule(labels)
 }
 
-// HasGuardedDomain reports whether a service with these labels has a domain with an access restriction: basic auth or
-// an IP allowlist. A value that cannot be read counts too.
-func HasGuardedDomain(labels map[string]string) bool {
+// HasRestrictedDomain reports whether a service with these labels has a domain with an access restriction: basic auth
+// or an IP allowlist. A value that cannot be read counts too.
+func HasRestrictedDomain(labels map[string]string) bool {
 	return HasDomain(labels) && strings.TrimSpace(labels[LabelDomainPassword]+labels[LabelDomainAllow]) != ""
 }

@@ -66,8 +66,8 @@ func KeptRef(name, id string) string {
 	return ImageHost + "/" + name + "@" + id
 }
 
-// KeptImage returns the [Image.ID] that the image of a spec names, if it is a stored image.
-func KeptImage(ref string) (id string, ok bool) {
+// StoredImage returns the [Image.ID] that the image of a spec names, if it is a stored image.
+func StoredImage(ref string) (id string, ok bool) {
 	if !strings.HasPrefix(ref, ImageHost+"/") {
 		return "", false
 	}
@@ -75,10 +75,10 @@ func KeptImage(ref string) (id string, ok bool) {
 	return id, ok
 }
 
-// KeptImages returns the ids of the stored images that a task needs from the managers.
-func KeptImages(spec *swarm.TaskSpec) (ids []string) {
+// StoredImages returns the ids of the stored images that a task needs from the managers.
+func StoredImages(spec *swarm.TaskSpec) (ids []string) {
 	if c := spec.ContainerSpec; c != nil {
-		if id, ok := KeptImage(c.Image); ok {
+		if id, ok := StoredImage(c.Image); ok {
 			ids = append(ids, id)
 		}
 		for _, m := range c.Mounts {

@@ -28,7 +28,7 @@ func SentFiles(m mount.Mount) (id string, ok bool) {
 	if m.Type != mount.TypeBind || !isAbsolute {
 		return "", false
 	}
-	return KeptImage(ref)
+	return StoredImage(ref)
 }
 
 // Seed returns the value of a mount's [LabelSeed].

@@ -3,8 +3,8 @@ package cluster
 // In a mass silence, so many nodes miss their heartbeats that the leader or its network is the likely cause. The
 // dispatcher and the simulator share this rule.
 
-// MassSilenceFactor multiplies the silence that makes a node Down during a mass silence. The wait is bounded, because a whole
-// zone may really have failed.
+// MassSilenceFactor multiplies the silence that makes a node Down during a mass silence. The wait is bounded, because a
+// whole zone may really have failed.
 const MassSilenceFactor = 10
 
 // SilenceCount counts the nodes that are Ready.

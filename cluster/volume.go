@@ -23,7 +23,7 @@ type Volume struct {
 	// Outdated has the nodes from which the data has moved. No task may use what is left there.
 	Outdated []OutdatedVolume `json:",omitempty"`
 	// Copies are standby copies. A node does not report them as volumes, and no task uses them.
-	Copies []SpareCopy `json:",omitempty"`
+	Copies []StandbyCopy `json:",omitempty"`
 	// Hostnames has the names of the nodes in Outdated that a recovery has removed, by id.
 	Hostnames map[string]string `json:",omitempty"`
 	// Reported has those of the [Volume.Originals] that have reported the volume. So a report without it says that the
@@ -50,8 +50,8 @@ type OutdatedVolume struct {
 	Unrestored bool `json:",omitempty"`
 }
 
-// SpareCopy is a standby copy, on Node, of the volume on From.
-type SpareCopy struct {
+// StandbyCopy is a standby copy, on Node, of the volume on From.
+type StandbyCopy struct {
 	Node, From string
 	// Taken is the moment whose data the copy has, zero until the first copy is whole.
 	Taken time.Time `json:",omitzero"`

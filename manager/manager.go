@@ -82,7 +82,7 @@ type Manager struct {
 
 	certificates *certificates.Keeper // of domains
 
-	transfers  *volumetransfer.Carrier
+	transfers  *volumetransfer.Coordinator
 	decisions  *decisionLog
 	subscribe  chan *subscriber // read by the orchestrator loop
 	autoscaler *autoscaler
@@ -144,8 +144,8 @@ func (m *Manager) Handler() http.Handler { return m.handler }
 // Counters returns the counters of this manager's dispatchers, over all its terms.
 func (m *Manager) Counters() *dispatcher.Counters { return &m.counters }
 
-// Carrier returns what moves and copies volumes while this manager leads.
-func (m *Manager) Carrier() *volumetransfer.Carrier { return m.transfers }
+// Transfers returns what moves and copies volumes while this manager leads.
+func (m *Manager) Transfers() *volumetransfer.Coordinator { return m.transfers }
 
 // OneOffs returns the one-off tasks whose commands wait at this manager.
 func (m *Manager) OneOffs() *oneoff.Holders { return &m.oneOffs }

@@ -91,29 +91,29 @@ func checkState(state swarm.LocalNodeState, failed error, m *membership) problem
 	removed, isRemoved := errors.AsType[*agent.RemovedError](failed)
 	switch {
 	case isRemoved && m != nil:
-		return problems.Broken(check, fmt.Sprintf("1. Run 'miniswarm leave --force' here. "+
+		return problems.Fail(check, fmt.Sprintf("1. Run 'miniswarm leave --force' here. "+
 			"2. To join again, run 'miniswarm token worker' (or 'token manager') on a manager. "+
 			"3. Run 'miniswarm join --token TOKEN %s' here.",
 			m.otherManagerAddr()),
 			"%s; %s", removed.Reason, cleanUpResult(failed))
 	case failed != nil:
-		return problems.Broken(check, "Fix the cause named above; docs/troubleshooting.md has help for some errors. "+
+		return problems.Fail(check, "Fix the cause named above; docs/troubleshooting.md has help for some errors. "+
 			"Containers keep running. The daemon retries automatically, but needs a restart to read changed settings.",
 			"this node is not working in its cluster: %v", failed)
 	case state == swarm.LocalNodeStateLocked:
-		return problems.Broken(check, "Run 'miniswarm unlock' here with the key that you saved; "+
+		return problems.Fail(check, "Run 'miniswarm unlock' here with the key that you saved; "+
 			"'miniswarm unlock-key' on an unlocked manager shows it too. "+
 			"If the key was changed while this manager was off, it needs the former key.",
 			"this manager is locked")
 	case state == swarm.LocalNodeStateInactive:
-		return problems.Good(check, "this machine is not part of a cluster")
+		return problems.Pass(check, "this machine is not part of a cluster")
 	case state == swarm.LocalNodeStatePending, m == nil:
-		return problems.Bad(check, "Run 'miniswarm doctor' again in a moment.", "the daemon is still starting")
+		return problems.Warn(check, "Run 'miniswarm doctor' again in a moment.", "the daemon is still starting")
 	case m.lostLog.Load():
 		problem, hint := m.logProblem()
-		return problems.Broken(check, hint, "%s", problem)
+		return problems.Fail(check, hint, "%s", problem)
 	}
-	return problems.Good(check, "%s", state)
+	return problems.Pass(check, "%s", state)
 }
 
 // cleanUpResult says what has become of the tasks of a removed node.
@@ -151,9 +151,9 @@ func (m *membership) checkAddress() []problems.Finding {
 	const check = "address"
 	host := m.state.Host()
 	if m.hasAdvertisedAddr() {
-		return []problems.Finding{problems.Good(check, "this machine has the address that it advertises, %s", host)}
+		return []problems.Finding{problems.Pass(check, "this machine has the address that it advertises, %s", host)}
 	}
-	return []problems.Finding{problems.Bad(check,
+	return []problems.Finding{problems.Warn(check,
 		"If a router forwards that address here, no action is needed. Otherwise set MINISWARM_ADVERTISE_ADDR in "+
 			"/etc/default/miniswarm to an address of this machine, then run 'miniswarm stop && miniswarm start'.",
 		"this machine does not have the address that it advertises, %s", host)}
@@ -163,21 +163,21 @@ func (m *membership) checkSession() []problems.Finding {
 	const check = "session"
 	if why := m.refusedReason(); why != "" {
 		why, _, _ = strings.Cut(why, ". On the copy") // the hint has these steps
-		return []problems.Finding{problems.Broken(check,
+		return []problems.Finding{problems.Fail(check,
 			"On the machine that is the copy: 1. Run 'miniswarm leave --force'. 2. Join again.", "%s", why)}
 	}
 	if why := m.untrustedReason(); why != "" {
-		return []problems.Finding{problems.Broken(check, doctorHintUntrusted, "%s", why)}
+		return []problems.Finding{problems.Fail(check, doctorHintUntrusted, "%s", why)}
 	}
 	st := m.agent.Status()
 	if st.Leader == "" {
-		return []problems.Finding{problems.Broken(check,
+		return []problems.Finding{problems.Fail(check,
 			"Make sure that more than half of the managers are running, and that this node can reach them. "+
 				"Containers here keep running, "+
 				"but a leader that has no contact with this node replaces them elsewhere.",
 			"this node has not heard from a leader%s", since(st.Heard))}
 	}
-	return []problems.Finding{problems.Good(check, "connected to the leader %s, last contact %s ago",
+	return []problems.Finding{problems.Pass(check, "connected to the leader %s, last contact %s ago",
 		st.Leader, time.Since(st.Heard).Round(time.Millisecond))}
 }
 

@@ -105,7 +105,7 @@ func (m *membership) checkNewNetwork(ctx context.Context) []problems.Finding {
 	for began := time.Now(); m.mesh.Stats().Networks == 0; {
 		routing := m.agent.Status().Routing
 		if !expectsNetwork(routing.Applied, routing.Err, time.Since(began)) || !retry.Sleep(ctx, 20*time.Millisecond) {
-			return append(m.checkHostNetwork(ctx), problems.Bad(checkFirewall, "Run 'miniswarm doctor' in a minute.",
+			return append(m.checkHostNetwork(ctx), problems.Warn(checkFirewall, "Run 'miniswarm doctor' in a minute.",
 				"the firewall was not checked for container traffic, because this node has no overlay network yet"))
 		}
 	}

@@ -42,10 +42,10 @@ func checkUnjoined(ctx context.Context, cfg Config, hint string) []problems.Find
 		return nil
 	}
 	if left, _, _ := findLeftovers(ctx, cfg.Engine, ""); len(left) > 0 { // the engine has a check of its own
-		return []problems.Finding{problems.Bad(checkLeftovers, hint, "%s", stillRunning(left))}
+		return []problems.Finding{problems.Warn(checkLeftovers, hint, "%s", stillRunning(left))}
 	}
 	if ingress.HasRules() {
-		return []problems.Finding{problems.Bad(checkLeftovers, hint,
+		return []problems.Finding{problems.Warn(checkLeftovers, hint,
 			"this machine still has the firewall rules of an earlier membership in a cluster")}
 	}
 	return nil
@@ -64,7 +64,7 @@ func (m *membership) checkLeftovers(ctx context.Context) []problems.Finding {
 	for _, c := range left {
 		ids += fmt.Sprintf(" %.12s", c.ID)
 	}
-	return []problems.Finding{problems.Bad(checkLeftovers,
+	return []problems.Finding{problems.Warn(checkLeftovers,
 		"No service controls them, and tasks that need their volumes wait. "+
 			"On that machine, run 'docker stop"+ids+" && docker rm"+ids+"'. The volumes stay.",
 		"%s", stillRunning(left))}
@@ -76,7 +76,7 @@ func (m *membership) checkStrayContainers(ctx context.Context) (found []problems
 	for _, c := range stray {
 		hint := fmt.Sprintf("The node is trying to stop it. Until then, it may share volumes with its replacement. "+
 			"If this persists, run 'docker kill %.12s' on that node, and read 'journalctl -u docker'.", c.ID)
-		found = append(found, problems.Bad(checkLeftovers, hint,
+		found = append(found, problems.Warn(checkLeftovers, hint,
 			"container %s runs although its task has ended", c.Labels[engineclient.LabelTaskName]))
 	}
 	return found

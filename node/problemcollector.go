@@ -71,7 +71,7 @@ func (s *problemCollector) findings(
 		problems.Services(snap, now),
 		failing,
 		checkup.Volumes(snap, volumes),
-		checkup.EarlyExpiries(snap, s.lm.manager.Carrier().EarlyExpiries()),
+		checkup.EarlyExpiries(snap, s.lm.manager.Transfers().EarlyExpiries()),
 		checkup.PlacementGroups(snap),
 		problems.Backup(snap, len(volumes.Volumes) > 0, now),
 		checkup.Images(snap, now),

@@ -111,17 +111,17 @@ func (h socketHolders) Check(ctx context.Context) []problems.Finding {
 		}
 		switch {
 		case h.Socket.IsDead(c):
-			out = append(out, problems.Bad(check, hint, "container %s holds a stale socket in place of %s, "+
+			out = append(out, problems.Warn(check, hint, "container %s holds a stale socket in place of %s, "+
 				"so it cannot reach the daemon", containerName(c), h.Socket.Path))
 		case c.State.Running:
 			served = append(served, containerName(c))
 		case c.State.Error != "" && c.HostConfig != nil && !c.HostConfig.RestartPolicy.IsNone():
-			out = append(out, problems.Bad(check, hint, "container %s mounts %s and did not start, "+
+			out = append(out, problems.Warn(check, hint, "container %s mounts %s and did not start, "+
 				"perhaps because the engine tried that before the daemon ran", containerName(c), h.Socket.Path))
 		}
 	}
 	if len(served) > 0 {
-		out = append(out, problems.Good(check, "containers with the daemon's socket: %s", strings.Join(served, ", ")))
+		out = append(out, problems.Pass(check, "containers with the daemon's socket: %s", strings.Join(served, ", ")))
 	}
 	return out
 }

@@ -23,7 +23,9 @@ func TestARollbackWaitsForAMigrationOfItsStack(t *testing.T) {
 		s := newSim(t)
 		s.commit(cluster.CreateOf(&cluster.Release{ID: "r", Stack: tc.released, Number: 1, State: tc.release}))
 		s.runScript("node add n1\n\nservice web\n\nservice migrate job=1/1")
-		s.setService("migrate", func(c *cluster.Service) { c.Spec.Labels = map[string]string{cluster.LabelStack: tc.stackOfJob} })
+		s.setService("migrate", func(c *cluster.Service) {
+			c.Spec.Labels = map[string]string{cluster.LabelStack: tc.stackOfJob}
+		})
 		s.setService("web", func(c *cluster.Service) {
 			c.Spec.Labels = map[string]string{cluster.LabelStack: "shop"}
 			c.Spec.UpdateConfig = &swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionRollback}

@@ -84,7 +84,7 @@ func (s *sim) volumeCommand(args []string) error {
 			return nil
 		}
 	case "copy":
-		v.Copies = []cluster.SpareCopy{{From: args[2], Node: args[3], Taken: s.now}}
+		v.Copies = []cluster.StandbyCopy{{From: args[2], Node: args[3], Taken: s.now}}
 	case "hold":
 		v.Transfer = &cluster.VolumeTransfer{From: args[2], To: args[3], Hold: true, Held: s.now}
 	case "moved", "failed":

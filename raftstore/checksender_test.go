@@ -110,7 +110,9 @@ func TestANodeCannotSpeakForAnotherMember(t *testing.T) {
 
 // A sender from before or after a recovery of the cluster is refused, whatever its raft id is.
 func TestASenderWithAnotherEpochIsRefused(t *testing.T) {
-	cfg := Config{Dir: storetest.Dir(t), NodeID: "n1", Addr: "n1:1", Bootstrap: true, Key: testKey, Transport: transporttest.Alone()}
+	cfg := Config{
+		Dir: storetest.Dir(t), NodeID: "n1", Addr: "n1:1", Bootstrap: true, Key: testKey, Transport: transporttest.Alone(),
+	}
 	s, err := Open(cfg)
 	if err != nil {
 		t.Fatal(err)

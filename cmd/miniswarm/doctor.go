@@ -118,12 +118,12 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 				name + labcmd.NameFlag(host) + "'."
 		}
 		result.unreached = true
-		result.Node = newReport(problems.Broken(
+		result.Node = newReport(problems.Fail(
 			"daemon", hint, "the daemon %s is not responding (waited %s); nothing was checked", where, waited,
 		))
 		return result, nil
 	case hangs:
-		result.Node = checkWithoutDaemon(ctx, c, problems.Broken(
+		result.Node = checkWithoutDaemon(ctx, c, problems.Fail(
 			"daemon",
 			"1. "+timedcheck.Hint+" 2. If the machine is idle, "+
 				"run 'systemctl restart miniswarm' (without systemd: kill the process 'miniswarm daemon', "+
@@ -142,13 +142,13 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 			where, hint = "of the lab host "+name, "Run 'miniswarm lab start "+name+labcmd.NameFlag(host)+"'."
 		}
 		result.unreached = true
-		result.Node = newReport(problems.Broken(
+		result.Node = newReport(problems.Fail(
 			"daemon", hint+" To check this machine instead, omit --host and unset MINISWARM_HOST.",
 			"the daemon %s cannot be reached; nothing was checked", where,
 		))
 		return result, nil
 	case unreachable:
-		result.Node = checkWithoutDaemon(ctx, c, problems.Broken(
+		result.Node = checkWithoutDaemon(ctx, c, problems.Fail(
 			"daemon",
 			"1. Run 'miniswarm start'. "+
 				"2. If that fails, read the log: 'journalctl -u miniswarm', or /var/log/miniswarm.log without systemd.",
@@ -207,7 +207,7 @@ func clusterUnavailable(own problems.Report, err error) problems.Finding {
 		hint = "Fix this manager first (see its check \"swarm\"), or run 'miniswarm doctor' on another manager."
 	}
 	reason := strings.TrimPrefix(err.Error(), "Error response from daemon: ")
-	return problems.Broken("cluster", hint, "the cluster cannot be checked: %s", reason)
+	return problems.Fail("cluster", hint, "the cluster cannot be checked: %s", reason)
 }
 
 // newReport returns a report of this command instead of the daemon.
@@ -232,7 +232,7 @@ func printHostWarnings(ctx context.Context, e *cmdenv.Env, cl *client.Client) {
 	}
 	if err != nil {
 		findings = []problems.Finding{
-			problems.Bad("firewall", "Run 'miniswarm doctor'.", "the firewall was not checked: %v", err),
+			problems.Warn("firewall", "Run 'miniswarm doctor'.", "the firewall was not checked: %v", err),
 		}
 	}
 	for _, f := range findings {

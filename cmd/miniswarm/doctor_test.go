@@ -43,13 +43,13 @@ func serveDoctor(t *testing.T, own problems.Report, all *problems.Cluster) (host
 }
 
 func TestDoctorListsProblemsAndSteps(t *testing.T) {
-	good, bad := problems.Good("disk", "10 GiB free"), problems.Bad("clock", "1. Stop it. 2. Set it.", "3 s ahead")
+	good, bad := problems.Pass("disk", "10 GiB free"), problems.Warn("clock", "1. Stop it. 2. Set it.", "3 s ahead")
 	manager := problems.Report{NodeID: "n1", Role: "manager", Hostname: "vm1", Findings: []problems.Finding{good}}
 	worker := problems.Report{NodeID: "n2", Role: "worker", Hostname: "vm2", Findings: []problems.Finding{bad, good}}
-	broken := problems.Broken("engine", "start it", "the engine\ndoes not answer")
+	broken := problems.Fail("engine", "start it", "the engine\ndoes not answer")
 	healthy := &problems.Cluster{Nodes: []problems.Report{manager}, Findings: []problems.Finding{good}}
 	locked := problems.Report{NodeID: "n1", Role: "manager", Hostname: "vm1", Findings: []problems.Finding{
-		problems.Broken("swarm", "unlock it", "it is locked"),
+		problems.Fail("swarm", "unlock it", "it is locked"),
 	}}
 	for _, c := range []struct {
 		name  string
@@ -137,7 +137,7 @@ func TestDoctorPrintsJSON(t *testing.T) {
 	own := problems.Report{
 		NodeID:   "n1",
 		Role:     "manager",
-		Findings: []problems.Finding{problems.Bad("clock", "set it", "late")},
+		Findings: []problems.Finding{problems.Warn("clock", "set it", "late")},
 	}
 	code, out, _ := call(t.Context(), "--host", serveDoctor(t, own, &problems.Cluster{}), "doctor", "--format", "json")
 	var up diagnosis

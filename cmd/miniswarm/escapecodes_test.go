@@ -55,7 +55,7 @@ func serveEscapeCodes(t *testing.T) (host string) {
 			_ = response(events.Message{Actor: events.Actor{Attributes: labels}})
 		case strings.HasSuffix(path, "/doctor"):
 			_ = response(problems.Report{Hostname: escapeCodes, Findings: []problems.Finding{
-				problems.Bad("tasks", escapeCodes, "%s", escapeCodes),
+				problems.Warn("tasks", escapeCodes, "%s", escapeCodes),
 			}})
 		case strings.HasSuffix(path, "/explain"), strings.HasSuffix(path, "/plan"):
 			_ = response(map[string]string{"Text": escapeCodes})

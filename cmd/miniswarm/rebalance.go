@@ -80,7 +80,8 @@ func runRebalance(e *cmdenv.Env, c *cli.Context) error {
 		case explainsSkips:
 			fmt.Fprintln(e.Stdout, "Nothing was moved.")
 		default:
-			fmt.Fprintf(e.Stdout, "Nothing was moved; --dry-run lists %s.\n", humanize.Count(len(plan.Skipped), "skipped service"))
+			fmt.Fprintf(e.Stdout, "Nothing was moved; --dry-run lists %s.\n",
+				humanize.Count(len(plan.Skipped), "skipped service"))
 		}
 		return nil
 	}

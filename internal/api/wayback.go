@@ -3,8 +3,8 @@ package api
 // The routes of the way back to Docker Compose. {id} is the stack's name.
 const (
 	RestoreCompose Route = "POST /miniswarm/stacks/{id}/restore-compose" // RestoreComposeRequest; []RestoredProject
-	// RetakeCompose undoes RestoreCompose, unless the project has started since. It stops and lends nothing.
-	RetakeCompose Route = "POST /miniswarm/stacks/{id}/retake-compose" // TakeOverRequest
+	// UndoRestoreCompose undoes RestoreCompose, unless the project has started since. It stops and lends nothing.
+	UndoRestoreCompose Route = "POST /miniswarm/stacks/{id}/retake-compose" // TakeOverRequest
 )
 
 // RestoreComposeRequest restores the networks and restart policies of the projects that a removed stack took over.

@@ -6,7 +6,7 @@
 //     volumes.go. Each result is a Finding with a hint, and list.go keeps those that say that something is wrong now.
 //  2. node/internal/checkup adds what only a running daemon knows, such as the state of its network and its proxy.
 //     timedcheck limits how long such checks take.
-//  3. 'miniswarm doctor' (node/doctor), 'miniswarm top' (cmd/miniswarm/internal/top) and the web UI (internal/ui/problems.go)
+//  3. 'miniswarm doctor' (node/doctor), 'miniswarm top' (cmd/miniswarm/internal/top) and the web UI (internal/ui)
 //     show the findings. No finding is stored for them.
 //
 // An alert goes on from there:

@@ -3,7 +3,7 @@
 // The path of "miniswarm volume move", from the command to the disk:
 //
 //	cmd/miniswarm/internal/volume/move.go  sends the request, and follows the transfer
-//	manager/engineapi/volumetransfers.go   hands it to the leader's volumetransfer.Carrier
+//	manager/engineapi/volumetransfers.go   hands it to the leader's volumetransfer.Coordinator
 //	volumetransfer/preflight.go, move.go   refuse what is bound to fail, and store the transfer in raft
 //	volumetransfer/movesteps.go            decides the next step: copy, wait, stop, finish, activate
 //	volumetransfer/calls.go                makes the step's calls to the nodes

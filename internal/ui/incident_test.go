@@ -71,8 +71,8 @@ func (m *fakeManager) response(path string) io.ReadCloser {
 func leadersList(at *moment) []problems.Finding {
 	return []problems.Finding{
 		problems.Nodes(at.snap)[0],
-		problems.Bad("domains", "Look.", "service web: all requests fail").At(at.snap.ServiceNamed("web").ID),
-		problems.Bad("domains", "Open port 80.", "the certificate of db.example ends").At(at.snap.ServiceNamed("db").ID),
+		problems.Warn("domains", "Look.", "service web: all requests fail").At(at.snap.ServiceNamed("web").ID),
+		problems.Warn("domains", "Open port 80.", "the certificate of db.example ends").At(at.snap.ServiceNamed("db").ID),
 		problems.Note("load", "%s: the CPUs are saturated", markup),
 	}
 }
@@ -146,7 +146,7 @@ func serveIncident(t *testing.T) (*fakeManager, *site) {
 	changes = append(changes, cluster.UpdateOf(&db), cluster.CreateOf(&cluster.Volume{
 		Name:     "shop_db",
 		Outdated: []cluster.OutdatedVolume{{Node: id("node1"), MovedTo: id("node2"), Since: then}},
-		Copies: []cluster.SpareCopy{{
+		Copies: []cluster.StandbyCopy{{
 			Node: id("node3"), From: id("node2"), Taken: then, Size: 1 << 30, Error: markup,
 		}},
 		Transfer: &cluster.VolumeTransfer{

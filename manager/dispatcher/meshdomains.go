@@ -26,7 +26,7 @@ type serviceDomains struct {
 }
 
 func domainsOf(s *cluster.Service) serviceDomains {
-	return serviceDomains{obj: s, list: domain.Of(&s.Spec), restricted: cluster.HasGuardedDomain(s.Spec.Labels)}
+	return serviceDomains{obj: s, list: domain.Of(&s.Spec), restricted: cluster.HasRestrictedDomain(s.Spec.Labels)}
 }
 
 // addDomains adds the domains to the service's routing table entry.

@@ -393,11 +393,11 @@ func (c *fakeControl) setLog(
 
 func (c *fakeControl) Decisions(taskID string) []orchestrator.Decision { return c.decisions[taskID] }
 
-func (*fakeControl) Carrier() *volumetransfer.Carrier { return nil }
-func (*fakeControl) OneOffs() *oneoff.Holders         { return nil }
-func (*fakeControl) Images() *imagestore.Store        { return nil }
-func (*fakeControl) Unchecked(string) bool            { return false }
-func (*fakeControl) Usage(func(*usage.History)) bool  { return false }
+func (*fakeControl) Transfers() *volumetransfer.Coordinator { return nil }
+func (*fakeControl) OneOffs() *oneoff.Holders               { return nil }
+func (*fakeControl) Images() *imagestore.Store              { return nil }
+func (*fakeControl) Unchecked(string) bool                  { return false }
+func (*fakeControl) Usage(func(*usage.History)) bool        { return false }
 func (*fakeControl) Autoscaling(string) (autoscale.Decision, bool) {
 	return autoscale.Decision{}, false
 }

@@ -65,8 +65,8 @@ type Manager interface {
 
 	// OneOffs tracks which one-off tasks ('service run') still have a client. It returns nil if this manager runs none.
 	OneOffs() *oneoff.Holders
-	// Carrier moves and copies volumes. It returns nil if this manager starts no transfers.
-	Carrier() *volumetransfer.Carrier
+	// Transfers returns what moves and copies volumes, or nil if this manager starts no transfers.
+	Transfers() *volumetransfer.Coordinator
 	// Images returns nil if this manager stores no images.
 	Images() *imagestore.Store
 	// Usage calls read with the leader's history, which read must not keep. It returns false if this manager does not

@@ -113,7 +113,7 @@ func (s *Server) addRoutes() {
 	s.handleBoth(api.DrainImages, s.forwarder.onLeaderWithoutLimit(takesJSON(s.pullDrainImages)))
 	s.handleBoth(api.TakeOver, s.forwarder.onLeaderWithoutLimit(takesJSON(takeOver)))
 	s.handleBoth(api.RestoreCompose, s.forwarder.onLeaderWithoutLimit(takesJSON(restoreCompose)))
-	s.handleBoth(api.RetakeCompose, s.forwarder.onLeaderWithoutLimit(takesJSON(retakeCompose)))
+	s.handleBoth(api.UndoRestoreCompose, s.forwarder.onLeaderWithoutLimit(takesJSON(undoRestoreCompose)))
 	s.handleBoth(api.RemoveVolume, s.forwarder.onLeaderWithoutLimit(takesJSON(removeVolume)))
 	s.handleBoth(api.ExportVolume, s.forwarder.onLeaderWithoutLimit(exportVolume))
 	s.handleBoth(api.VolumeContents, s.forwarder.onLeaderWithoutLimit(volumeContents))

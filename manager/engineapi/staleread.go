@@ -54,8 +54,8 @@ type staleControl struct {
 // Read implements Manager.
 func (c staleControl) Read(context.Context) (*cluster.Snapshot, error) { return c.snap, nil }
 
-// Carrier implements Manager. Only the leader knows how far a transfer is.
-func (staleControl) Carrier() *volumetransfer.Carrier { return nil }
+// Transfers implements Manager. Only the leader knows how far a transfer is.
+func (staleControl) Transfers() *volumetransfer.Coordinator { return nil }
 
 // Reachability implements Manager. Only the leader knows which managers are unreachable: the others hear from the
 // leader alone.

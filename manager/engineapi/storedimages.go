@@ -182,7 +182,7 @@ func findStoredImage(
 		if snap, err = readWithTimeout(ctx, c); err != nil {
 			snap, _, _ = c.Stale()
 		}
-		if id, pinned := cluster.KeptImage(ref); pinned {
+		if id, pinned := cluster.StoredImage(ref); pinned {
 			img = snap.Image(id)
 		} else {
 			img, _ = storedimages.Find(snap, ref)

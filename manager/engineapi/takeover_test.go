@@ -23,7 +23,7 @@ func TestTakeOverNeedsAnAdministratorAndNewNodes(t *testing.T) {
 	}
 	must[any](w, 409, "POST", find, api.ComposeQuery{TakeOver: true})
 	must[any](key, 403, "POST", find, api.ComposeQuery{TakeOver: true})
-	for _, route := range []api.Route{api.FindCompose, api.ReturnVolumes, api.RestoreCompose, api.RetakeCompose} {
+	for _, route := range []api.Route{api.FindCompose, api.ReturnVolumes, api.RestoreCompose, api.UndoRestoreCompose} {
 		must[any](key, 403, "POST", route.URL(nil, "bank"), api.ComposeQuery{})
 	}
 	must[any](key, 403, "POST", api.TakeOver.URL(nil, "shop"), api.TakeOverRequest{})

@@ -11,7 +11,7 @@ import (
 )
 
 // These endpoints start, cancel and inspect transfers: moves or copies of a volume to another node. The leader's
-// Carrier (package volumetransfer) carries them out.
+// Coordinator (package volumetransfer) carries them out.
 
 var errNoTransfers = apierror.Unavailable("volume transfers require a leader: try again when there is one")
 
@@ -19,35 +19,35 @@ var errNoTransfers = apierror.Unavailable("volume transfers require a leader: tr
 // request timeout.
 func addTransferRoutes(f *forwarder, handle func(api.Route, http.Handler)) {
 	type body = api.TransferRequest
-	type carrier = volumetransfer.Carrier
+	type coordinator = volumetransfer.Coordinator
 	for route, e := range map[api.Route]endpoint{
-		api.MoveVolume: transferEndpoint(func(c *carrier, r *http.Request, req body) (any, error) {
+		api.MoveVolume: transferEndpoint(func(c *coordinator, r *http.Request, req body) (any, error) {
 			return c.Move(r.Context(), r.PathValue("name"), req)
 		}),
-		api.CopyVolume: transferEndpoint(func(c *carrier, r *http.Request, req body) (any, error) {
+		api.CopyVolume: transferEndpoint(func(c *coordinator, r *http.Request, req body) (any, error) {
 			return c.Copy(r.Context(), r.PathValue("name"), req)
 		}),
-		api.MoveNodeVolumes: transferEndpoint(func(c *carrier, r *http.Request, req body) (any, error) {
+		api.MoveNodeVolumes: transferEndpoint(func(c *coordinator, r *http.Request, req body) (any, error) {
 			return c.MoveAll(r.Context(), r.PathValue("id"), req.DryRun)
 		}),
 	} {
 		handle(route, f.onLeaderWithoutLimit(e))
 	}
-	handle(api.CancelTransfer, f.onLeader(transferEndpoint(func(c *carrier, r *http.Request, _ body) (any, error) {
+	handle(api.CancelTransfer, f.onLeader(transferEndpoint(func(c *coordinator, r *http.Request, _ body) (any, error) {
 		return c.Cancel(r.Context(), r.PathValue("name"))
 	})))
-	handle(api.InspectTransfer, f.onLeader(transferEndpoint(func(c *carrier, r *http.Request, _ body) (any, error) {
+	handle(api.InspectTransfer, f.onLeader(transferEndpoint(func(c *coordinator, r *http.Request, _ body) (any, error) {
 		return c.Status(r.Context(), r.PathValue("id"))
 	})))
 }
 
 // transferEndpoint returns an endpoint that responds with what ask returns.
-func transferEndpoint(ask func(*volumetransfer.Carrier, *http.Request, api.TransferRequest) (any, error)) endpoint {
+func transferEndpoint(ask func(*volumetransfer.Coordinator, *http.Request, api.TransferRequest) (any, error)) endpoint {
 	return takesJSON(func(c Manager, w http.ResponseWriter, r *http.Request, req api.TransferRequest) error {
-		if c.Carrier() == nil {
+		if c.Transfers() == nil {
 			return errNoTransfers
 		}
-		response, err := ask(c.Carrier(), r, req)
+		response, err := ask(c.Transfers(), r, req)
 		if err != nil {
 			return err
 		}
@@ -57,10 +57,10 @@ func transferEndpoint(ask func(*volumetransfer.Carrier, *http.Request, api.Trans
 
 // previewMoves moves the volumes off a node in a dry run.
 func previewMoves(ctx context.Context, c Manager, w *simulate.World, node string) error {
-	if c.Carrier() == nil {
+	if c.Transfers() == nil {
 		return errNoTransfers
 	}
-	changes, err := c.Carrier().PreviewAll(ctx, w.Snapshot(), node)
+	changes, err := c.Transfers().PreviewAll(ctx, w.Snapshot(), node)
 	if err != nil {
 		return err
 	}

@@ -53,14 +53,14 @@ func restoreCompose(c Manager, w http.ResponseWriter, r *http.Request, req api.R
 	return reply(w, http.StatusOK, restored)
 }
 
-// retakeCompose is open to the stack's deploy keys, because it only repeats what an administrator's takeover did.
-func retakeCompose(c Manager, w http.ResponseWriter, r *http.Request, req api.TakeOverRequest) error {
+// undoRestoreCompose is open to the stack's deploy keys, because it only repeats what an administrator's takeover did.
+func undoRestoreCompose(c Manager, w http.ResponseWriter, r *http.Request, req api.TakeOverRequest) error {
 	snap, err := readForStack(c, r)
 	if err != nil {
 		return err
 	}
 	req.Stack = r.PathValue("id")
-	_, err = nodecall.Ask[any](r.Context(), c.Dial, req.NodeID, http.MethodPost, takeover.PathRetake, req)
+	_, err = nodecall.Ask[any](r.Context(), c.Dial, req.NodeID, http.MethodPost, takeover.PathUndoRestore, req)
 	if err != nil {
 		return nodeFailure(snap, req.NodeID, err)
 	}

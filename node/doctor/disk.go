@@ -38,12 +38,12 @@ const (
 func (m Machine) disk(ctx context.Context) []problems.Finding {
 	const check = "disk"
 	if _, err := os.Stat(m.StateDir); errors.Is(err, fs.ErrNotExist) {
-		return []problems.Finding{problems.Good(check, "state directory %s does not exist yet", m.StateDir)}
+		return []problems.Finding{problems.Pass(check, "state directory %s does not exist yet", m.StateDir)}
 	}
 	advice := func() string { return FreeSpaceAdvice(m.StateDir, m.engineDir(ctx)) + "." }
 	out, err := space(check, m.StateDir, advice, "a manager stops when its disk is full")
 	if err != nil {
-		return []problems.Finding{problems.Broken(check, "Check the owner and permissions of the state directory, "+
+		return []problems.Finding{problems.Fail(check, "Check the owner and permissions of the state directory, "+
 			"or run the command with sudo.", "%s: %v", m.StateDir, err)}
 	}
 	return append(out, m.latency(ctx))
@@ -83,14 +83,14 @@ func space(check, dir string, advice func() string, consequence string) (out []p
 	free, total := disk.Free, disk.Total
 	switch says := fmt.Sprintf("%s free of %s at %s", formatBytes(free), formatBytes(total), dir); {
 	case free < failureSpace:
-		out = append(out, problems.Broken(check, advice(), "%s; %s", says, consequence).About("full"+dir))
+		out = append(out, problems.Fail(check, advice(), "%s; %s", says, consequence).About("full"+dir))
 	case usage.DiskNearlyFull(float64(free), float64(total)):
-		out = append(out, problems.Bad(check, advice(), "%s", says).About("full"+dir))
+		out = append(out, problems.Warn(check, advice(), "%s", says).About("full"+dir))
 	default:
-		out = append(out, problems.Good(check, "%s", says))
+		out = append(out, problems.Pass(check, "%s", says))
 	}
 	if disk.Inodes > 0 && disk.FreeInodes < 1000 {
-		out = append(out, problems.Bad(check,
+		out = append(out, problems.Warn(check,
 			"Delete unneeded files, as each uses an inode; 'du --inodes -x DIR' shows where most of them are.",
 			"%d inodes free of %d at %s", disk.FreeInodes, disk.Inodes, dir).About("inodes"+dir))
 	}
@@ -102,7 +102,7 @@ func (m Machine) latency(ctx context.Context) problems.Finding {
 	const check = "disk latency"
 	f, err := os.CreateTemp(m.StateDir, ".doctor-*")
 	if err != nil {
-		return problems.Broken(check, "Check that the file system is neither full nor read-only, "+
+		return problems.Fail(check, "Check that the file system is neither full nor read-only, "+
 			"and the directory's permissions.", "cannot write to %s: %v", m.StateDir, err)
 	}
 	defer os.Remove(f.Name())
@@ -122,7 +122,7 @@ func (m Machine) latency(ctx context.Context) problems.Finding {
 			err = f.Sync()
 		}
 		if err != nil {
-			return problems.Broken(check,
+			return problems.Fail(check,
 				"Free space on the disk. If the kernel's log (dmesg) shows disk errors, replace the disk.",
 				"cannot write to %s: %v", m.StateDir, err)
 		}
@@ -130,7 +130,7 @@ func (m Machine) latency(ctx context.Context) problems.Finding {
 		memoryFull = memoryFull || node.Sample(nil).Node.MemoryFull()
 	}
 	if len(took) == 0 {
-		return problems.Bad(check, "Run 'miniswarm doctor' again.",
+		return problems.Warn(check, "Run 'miniswarm doctor' again.",
 			"the check timed out before it could measure the disk's speed")
 	}
 	slices.Sort(took)
@@ -147,11 +147,11 @@ func latencyFinding(check string, median time.Duration, memoryFull bool) problem
 	const says = "writing 4 KiB to disk (with fsync) takes %s"
 	switch {
 	case median >= failureLatency:
-		return problems.Broken(check, advice, says+", too slow for a manager", median)
+		return problems.Fail(check, advice, says+", too slow for a manager", median)
 	case median >= warningLatency:
-		return problems.Bad(check, advice, says, median)
+		return problems.Warn(check, advice, says, median)
 	}
-	return problems.Good(check, says, median)
+	return problems.Pass(check, says, median)
 }
 
 func formatBytes(n uint64) string {

@@ -38,12 +38,12 @@ func (m Machine) engine(ctx context.Context) []problems.Finding {
 	defer cancel()
 	info, err := m.Engine(ctx)
 	if err != nil && !engineclient.ValidAddress(m.EngineHost) {
-		return []problems.Finding{problems.Broken(check,
+		return []problems.Finding{problems.Fail(check,
 			"Set --engine (MINISWARM_ENGINE in /etc/default/miniswarm) to unix:///PATH or tcp://HOST:PORT.",
 			"%q is not a valid Docker Engine address", m.EngineHost)}
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return []problems.Finding{problems.Broken(check,
+		return []problems.Finding{problems.Fail(check,
 			"1. "+timedcheck.Hint+" 2. If the machine is idle, read the engine's log "+
 				"('journalctl -u docker'), and restart the engine.",
 			"the Docker Engine at %s is overloaded or hangs: a request timed out after %s%s",
@@ -51,19 +51,19 @@ func (m Machine) engine(ctx context.Context) []problems.Finding {
 	}
 	if err != nil {
 		reason := strings.TrimPrefix(err.Error(), engineclient.ErrUnavailable.Error()+": ") // which repeats the message
-		return []problems.Finding{problems.Broken(check,
+		return []problems.Finding{problems.Fail(check,
 			"1. Start it: 'systemctl start docker'. 2. If that fails, read its log: "+
 				"'journalctl -u docker'.", "the Docker Engine at %s is not responding: %s", m.EngineHost, reason)}
 	}
-	out := []problems.Finding{problems.Good(check, "version %s, storage driver %s, cgroup v%s (%s), %s",
+	out := []problems.Finding{problems.Pass(check, "version %s, storage driver %s, cgroup v%s (%s), %s",
 		info.ServerVersion, info.Driver,
 		cmp.Or(info.CgroupVersion, "1"), info.CgroupDriver, liveRestore(info))}
 	if versions.LessThan(info.ServerVersion, oldestEngine) {
-		out = append(out, problems.Bad(check, "Upgrade it to "+oldestEngine+" or newer.",
+		out = append(out, problems.Warn(check, "Upgrade it to "+oldestEngine+" or newer.",
 			"the engine is version %s", info.ServerVersion))
 	}
 	if info.Driver == "vfs" {
-		out = append(out, problems.Bad(check, "Use the storage driver overlay2: see Docker's documentation.",
+		out = append(out, problems.Warn(check, "Use the storage driver overlay2: see Docker's documentation.",
 			"the storage driver is vfs, which copies every image for every container"))
 	}
 	if !info.MemoryLimit { // no warning: a cluster that sets no limits is healthy, and doctor would always fail
@@ -75,7 +75,7 @@ func (m Machine) engine(ctx context.Context) []problems.Finding {
 	out = append(out, EngineFindings(info, m.EngineHost)...)
 	if m.DataPlane && engineclient.Rootless(info) {
 		out = append(out,
-			problems.Broken(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to the socket "+
+			problems.Fail(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to the socket "+
 				"of an engine that runs as root, or do without published ports and overlay networks: "+
 				"set MINISWARM_NO_DATA_PLANE=true. Then run 'miniswarm stop && miniswarm start'.",
 				"the engine is rootless, so published ports and overlay networks cannot reach its containers"))
@@ -110,7 +110,7 @@ func (m Machine) mounts() []problems.Finding {
 	const check = "mounts"
 	path, ok := strings.CutPrefix(m.EngineHost, "unix://")
 	if !ok {
-		return []problems.Finding{problems.Bad(check,
+		return []problems.Finding{problems.Warn(check,
 			"In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to a unix socket "+
 				"such as unix:///var/run/docker.sock, then run 'miniswarm stop && miniswarm start'.",
 			"the engine at %s may be on another machine, where containers cannot get their secrets", m.EngineHost)}
@@ -128,12 +128,12 @@ func (m Machine) mounts() []problems.Finding {
 	case err != nil || err2 != nil:
 		return nil
 	case theirs != ours:
-		return []problems.Finding{problems.Bad(check, "Run miniswarm in the engine's mount namespace: remove PrivateTmp=, "+
+		return []problems.Finding{problems.Warn(check, "Run miniswarm in the engine's mount namespace: remove PrivateTmp=, "+
 			"ProtectSystem=, PrivateMounts= and the like from the systemd units of miniswarm and docker, "+
 			"and restart those that changed.",
 			"the engine (process %d) is in another mount namespace, so containers may not get their secrets", pid)}
 	}
-	return []problems.Finding{problems.Good(check,
+	return []problems.Finding{problems.Pass(check,
 		"the engine shares miniswarm's mounts, so containers can get their secrets")}
 }
 

@@ -21,12 +21,12 @@ const EngineCheck = "engine"
 // EngineFindings returns what is wrong with the engine at host.
 func EngineFindings(info system.Info, host string) (found []problems.Finding) {
 	if s := info.Swarm.LocalNodeState; s != "" && s != swarm.LocalNodeStateInactive {
-		found = append(found, problems.Broken(EngineCheck, leaveHint(info.Swarm, host),
+		found = append(found, problems.Fail(EngineCheck, leaveHint(info.Swarm, host),
 			"the engine is already part of a Docker Swarm, which uses the same ports and networks, "+
 				"so published ports and overlay networks can fail"))
 	}
 	if IsSnap(info) {
-		found = append(found, problems.Bad(EngineCheck, "Replace the snap with a package: 'snap remove docker', then "+
+		found = append(found, problems.Warn(EngineCheck, "Replace the snap with a package: 'snap remove docker', then "+
 			"'apt install docker.io'. The new engine starts empty, so first save the data of your volumes.",
 			"the engine is Ubuntu's snap, which cannot see miniswarm's directories, "+
 				"so containers cannot mount uploaded files and may not get their secrets"))

@@ -28,17 +28,17 @@ func kernel() []problems.Finding {
 	for _, f := range ingress.Features() {
 		switch {
 		case f.Err != nil && f.Optional != "":
-			out = append(out, problems.Bad(check, "Use a kernel with "+cmp.Or(kernelOptions[f.Name], "this feature")+".",
+			out = append(out, problems.Warn(check, "Use a kernel with "+cmp.Or(kernelOptions[f.Name], "this feature")+".",
 				"cannot use %s (%v), so %s", f.Name, f.Err, f.Optional))
 		case errors.Is(f.Err, os.ErrPermission):
-			out = append(out, problems.Broken(check, "Run miniswarm as root. If it runs in a container, make that privileged.",
+			out = append(out, problems.Fail(check, "Run miniswarm as root. If it runs in a container, make that privileged.",
 				"no permission to use %s", f.Name))
 		case f.Err != nil && f.Name == "network namespaces": // they are never a module
-			out = append(out, problems.Broken(check,
+			out = append(out, problems.Fail(check,
 				"Use a kernel with CONFIG_NET_NS, and check that the sysctl user.max_net_namespaces allows one more.",
 				"cannot use %s: %v", f.Name, f.Err))
 		case f.Err != nil:
-			out = append(out, problems.Broken(check,
+			out = append(out, problems.Fail(check,
 				"Load this feature's module with modprobe (nf_tables, vxlan, bridge or nf_conntrack), "+
 					"or use a kernel that has it. Published ports and overlay networks need it.",
 				"cannot use %s: %v", f.Name, f.Err))
@@ -47,7 +47,7 @@ func kernel() []problems.Finding {
 		}
 	}
 	if len(names) > 0 {
-		out = append(out, problems.Good(check, "%s", strings.Join(names, ", ")))
+		out = append(out, problems.Pass(check, "%s", strings.Join(names, ", ")))
 	}
 	return out
 }
@@ -64,10 +64,10 @@ func settings(root string) []problems.Finding {
 	}
 	var out []problems.Finding
 	if b, err := os.ReadFile(filepath.Join(root, "net/ipv4/ip_forward")); err != nil {
-		out = append(out, problems.Broken(check, "Make sure that /proc/sys is mounted and that miniswarm may read it.",
+		out = append(out, problems.Fail(check, "Make sure that /proc/sys is mounted and that miniswarm may read it.",
 			"cannot read net.ipv4.ip_forward, which must be 1 for containers to be reached: %v", err))
 	} else if v := strings.TrimSpace(string(b)); v != "1" {
-		out = append(out, problems.Broken(check,
+		out = append(out, problems.Fail(check,
 			"1. Run 'sysctl -w net.ipv4.ip_forward=1'. "+
 				"2. Add net.ipv4.ip_forward=1 to /etc/sysctl.d/99-ip-forward.conf, "+
 				"because Docker's nftables backend does not set it at boot. "+
@@ -76,7 +76,7 @@ func settings(root string) []problems.Finding {
 	}
 	count, limit := number(read("net/netfilter/nf_conntrack_count")), number(read("net/netfilter/nf_conntrack_max"))
 	if limit > 0 && count > limit*9/10 {
-		out = append(out, problems.Bad(check, "Run 'sysctl -w net.netfilter.nf_conntrack_max="+strconv.Itoa(2*limit)+"'.",
+		out = append(out, problems.Warn(check, "Run 'sysctl -w net.netfilter.nf_conntrack_max="+strconv.Itoa(2*limit)+"'.",
 			"the kernel tracks %d connections, and its limit is %d: new connections will soon fail", count, limit))
 	}
 	if len(out) > 0 {
@@ -88,7 +88,7 @@ func settings(root string) []problems.Finding {
 			says += ", " + filepath.Base(k) + " " + v
 		}
 	}
-	return []problems.Finding{problems.Good(check, "%s", says)}
+	return []problems.Finding{problems.Pass(check, "%s", says)}
 }
 
 // number returns 0 if s is no number.

@@ -73,7 +73,7 @@ func (m Machine) damagedFiles() []problems.Finding {
 	if len(damaged) == 0 {
 		return nil
 	}
-	return []problems.Finding{problems.Bad("state",
+	return []problems.Finding{problems.Warn("state",
 		"1. Look for disk errors in 'dmesg'. 2. Delete the renamed file: the managers resend the list.",
 		"the list of this node's tasks was damaged and was renamed to %s", strings.Join(damaged, ", "))}
 }

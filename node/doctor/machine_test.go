@@ -182,8 +182,8 @@ func TestEngineDisk(t *testing.T) {
 }
 
 func TestWorstFindingsComeFirst(t *testing.T) {
-	fs := []problems.Finding{problems.Good("a", "1"), problems.Bad("b", "x", "2"), problems.Broken("c", "x", "3"),
-		problems.Bad("d", "x", "4"), problems.Good("e", "5")}
+	fs := []problems.Finding{problems.Pass("a", "1"), problems.Warn("b", "x", "2"), problems.Fail("c", "x", "3"),
+		problems.Warn("d", "x", "4"), problems.Pass("e", "5")}
 	problems.Sort(fs)
 	var order string
 	for _, f := range fs {

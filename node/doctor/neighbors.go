@@ -67,11 +67,11 @@ func (t neighborTable) finding() problems.Finding {
 	stillTooSmall := t.overflows > 0 && t.limit < raisedNeighborLimit
 	switch {
 	case nearlyFull || stillTooSmall:
-		return problems.Bad(check, "Run "+raise, "%s; connections stall while it is full", says)
+		return problems.Warn(check, "Run "+raise, "%s; connections stall while it is full", says)
 	case t.overflows > 0:
 		f := problems.Note(check, "%s, possibly before its limit was raised", says)
 		f.Cure = "Only if the number of overflows still grows, run " + raise
 		return f
 	}
-	return problems.Good(check, "%s", says)
+	return problems.Pass(check, "%s", says)
 }

@@ -88,7 +88,7 @@ func (c controlAPI) Reachability(nodeID string) swarm.Reachability {
 }
 func (c controlAPI) RollCall(ctx context.Context) error { return c.p.store.RollCall(ctx) }
 
-func (controlAPI) Carrier() *volumetransfer.Carrier                         { return nil }
+func (controlAPI) Transfers() *volumetransfer.Coordinator                   { return nil }
 func (controlAPI) OneOffs() *oneoff.Holders                                 { return nil }
 func (controlAPI) Images() *imagestore.Store                                { return nil }
 func (controlAPI) Unchecked(string) bool                                    { return false }

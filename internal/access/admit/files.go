@@ -25,7 +25,8 @@ import (
 func isFromFile(snap *cluster.Snapshot, spec *swarm.ServiceSpec, isRelease bool) bool {
 	networks := spec.TaskTemplate.Networks
 	byName := func(a swarm.NetworkAttachmentConfig) bool { return snap.Network(a.Target) == nil }
-	return spec.Labels[cluster.LabelStack] != "" && (slices.ContainsFunc(networks, byName) || isRelease && len(networks) == 0)
+	isOfStack := spec.Labels[cluster.LabelStack] != ""
+	return isOfStack && (slices.ContainsFunc(networks, byName) || isRelease && len(networks) == 0)
 }
 
 // KeepClosed adds to a file's spec what it omits and may not end, and returns notes about that. old is nil for a new

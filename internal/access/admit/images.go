@@ -22,10 +22,10 @@ import (
 // storedImages refuses images and files that the cluster stores for other owners. Missing ones are refused later,
 // except in a dry run.
 func (az *authorizer) storedImages(stack string, task *swarm.TaskSpec) *denial {
-	for _, id := range cluster.KeptImages(task) {
+	for _, id := range cluster.StoredImages(task) {
 		if img := az.snap.Image(id); img != nil && !az.mayUse(stack, img) {
 			field := containerField + "Mounts"
-			if own, _ := cluster.KeptImage(task.ContainerSpec.Image); own == id {
+			if own, _ := cluster.StoredImage(task.ContainerSpec.Image); own == id {
 				field = containerField + "Image"
 			}
 			return &denial{field, "the cluster stores " + id + " for another owner",
@@ -40,7 +40,7 @@ func (az *authorizer) mayUse(stack string, img *cluster.Image) bool {
 		return true
 	}
 	return az.stackHasUsed(stack, func(spec *swarm.ServiceSpec) bool {
-		return slices.Contains(cluster.KeptImages(&spec.TaskTemplate), img.ID)
+		return slices.Contains(cluster.StoredImages(&spec.TaskTemplate), img.ID)
 	})
 }
 
@@ -79,7 +79,7 @@ func (az *authorizer) checkRegistryImage(stack string, next *cluster.Service) {
 	if !isGiven {
 		next.RegistryAuth = stored
 	}
-	_, isStored := cluster.KeptImage(image)
+	_, isStored := cluster.StoredImage(image)
 	usesImage := func(spec *swarm.ServiceSpec) bool { return containerOf(spec).Image == image }
 	if !isStored && !az.stackHasUsed(stack, usesImage) {
 		az.result.Pulls = append(az.result.Pulls, Pull{next.Spec.Name, image, next.RegistryAuth})

@@ -114,7 +114,7 @@ func (az *authorizer) joinsRestrictedName(
 ) bool {
 	for route, svc := range owners {
 		fallsThrough := domain.WildcardOf(route.Name) == d.Name && owners[cluster.Domain{Name: route.Name}] == nil
-		if fallsThrough && StackOf(svc) != stack && cluster.HasGuardedDomain(svc.Spec.Labels) {
+		if fallsThrough && StackOf(svc) != stack && cluster.HasRestrictedDomain(svc.Spec.Labels) {
 			return !slices.ContainsFunc(restriction.Held(az.snap)[stack], d.SameRoute)
 		}
 	}

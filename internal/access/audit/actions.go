@@ -111,7 +111,7 @@ var quietWrites = []api.Route{
 	api.Check, api.Plan, api.PlanNodes, api.NodeWarnings, api.BindSources, api.ImageVolumes, api.DomainLogs,
 	api.MissingBlobs, api.UploadBlob, api.ReportRelease, api.StartTask, api.BackupTurn, api.EndBackupTurn,
 	api.RecoverTrial, api.NotifyTest, api.DrainImages, api.FindCompose, api.ReturnVolumes,
-	api.RestoreCompose, api.RetakeCompose,
+	api.RestoreCompose, api.UndoRestoreCompose,
 	"POST /containers/{id}/attach", "POST /containers/{id}/wait", "POST /containers/{id}/resize",
 	"POST /exec/{id}/start", "POST /exec/{id}/resize", "POST /auth", "POST /session", "POST /grpc",
 }

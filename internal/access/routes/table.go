@@ -94,7 +94,7 @@ var Table = map[api.Route]Class{
 	api.FindCompose:              Deploy,
 	api.ReturnVolumes:            Deploy,
 	api.RestoreCompose:           Deploy,
-	api.RetakeCompose:            Deploy,
+	api.UndoRestoreCompose:       Deploy,
 	api.TakeOver:                 Refused,
 	api.MissingBlobs:             Deploy,
 	api.UploadBlob:               Deploy,

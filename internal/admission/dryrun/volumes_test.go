@@ -349,8 +349,8 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 		},
 		"its node is removed, and there is a spare copy": {
 			func(w dataWorld) string {
-				standby := cluster.SpareCopy{From: w.node("node2").ID, Node: w.node("node3").ID, Taken: w.Now()}
-				w.must(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Copies: []cluster.SpareCopy{standby}})))
+				standby := cluster.StandbyCopy{From: w.node("node2").ID, Node: w.node("node3").ID, Taken: w.Now()}
+				w.must(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Copies: []cluster.StandbyCopy{standby}})))
 				return w.changeNode2(nil)
 			},
 			"; to recover from the standby copy, run 'miniswarm volume move --from-copy data node3'",

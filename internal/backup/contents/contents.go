@@ -218,7 +218,7 @@ func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, stores mem
 		owner = stores[s.ID][0]
 	}
 	c := s.Spec.TaskTemplate.ContainerSpec
-	if _, kept := cluster.KeptImage(c.Image); !kept {
+	if _, kept := cluster.StoredImage(c.Image); !kept {
 		name, _, _ := strings.Cut(c.Image, "@")
 		p.leaveOut("image "+name, WhyRegistry)
 	}

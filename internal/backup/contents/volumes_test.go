@@ -27,7 +27,7 @@ func TestEveryOmittedVolumeIsReported(t *testing.T) {
 	scaledDown.Labels = map[string]string{cluster.LabelVolumeNode: "gone"}
 	givenUp := running(db, "")
 	givenUp.Status.State, givenUp.Labels = swarm.TaskStatePending, map[string]string{cluster.LabelVolumeNode: ""}
-	copied := &cluster.Volume{Name: "db", Copies: []cluster.SpareCopy{{Node: "a", From: "gone", Taken: time.Now()}}}
+	copied := &cluster.Volume{Name: "db", Copies: []cluster.StandbyCopy{{Node: "a", From: "gone", Taken: time.Now()}}}
 	up := func(size int64) *cluster.Node {
 		n := node("a")
 		n.Description = cluster.WithVolumes(n.Description, []cluster.NodeVolume{{Name: "db", Size: size}})

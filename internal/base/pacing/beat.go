@@ -20,11 +20,12 @@ const BaseBeat = 250 * time.Millisecond
 // shift is by how many nanoseconds the beats of this process precede those of the clock.
 var shift atomic.Int64
 
-// ShiftBeat moves all beats of this process by a random time. A daemon calls it first, so that the nodes of a cluster do
-// not send at the same moment.
+// ShiftBeat moves all beats of this process by a random time. A daemon calls it first, so that the nodes of a cluster
+// do not send at the same moment.
 func ShiftBeat() { shift.Store(int64(rand.N(time.Hour))) }
 
-// UntilBeat returns the time until the next beat of a period. It is never longer than the period, even if the clock jumps.
+// UntilBeat returns the time until the next beat of a period. It is never longer than the period, even if the clock
+// jumps.
 func UntilBeat(period time.Duration) time.Duration {
 	now := time.Now().Add(time.Duration(shift.Load()))
 	return period - now.Sub(now.Truncate(period))

@@ -279,7 +279,7 @@ func imageOf(svc swarm.Service) string {
 }
 
 func isStoredImage(ref string) bool {
-	_, ok := cluster.KeptImage(ref)
+	_, ok := cluster.StoredImage(ref)
 	return ok
 }
 

@@ -82,12 +82,12 @@ func returnVolumes(ctx context.Context, cl client.APIClient, stack string, kept 
 	return returned, nil
 }
 
-// retake undoes a way back that nobody has used.
-func (d *deployment) retake(ctx context.Context, p takeover.Plan) error {
-	if !p.Retakes || d.DryRun {
+// undoRestore undoes a way back that nobody has used.
+func (d *deployment) undoRestore(ctx context.Context, p takeover.Plan) error {
+	if !p.UndoesRestore || d.DryRun {
 		return nil
 	}
-	_, err := daemonclient.Do(ctx, d.env.Client(), http.MethodPost, api.RetakeCompose.URL(nil, d.name), p.Steps)
+	_, err := daemonclient.Do(ctx, d.env.Client(), http.MethodPost, api.UndoRestoreCompose.URL(nil, d.name), p.Steps)
 	if err != nil {
 		return fmt.Errorf("cannot keep Docker Compose's containers from starting beside the stack: %w", err)
 	}

@@ -148,7 +148,7 @@ func (p *planner) planTakeoverHostnames(steps []deployStep) {
 func (d *deployment) takeOver(ctx context.Context, p plan) error {
 	project, req := p.takeover.Project, p.takeover.Steps
 	if project == nil {
-		return d.retake(ctx, p.takeover)
+		return d.undoRestore(ctx, p.takeover)
 	}
 	for i, pull := range req.Pulls {
 		req.Pulls[i].Auth = d.login(pull.Image)

@@ -315,7 +315,7 @@ func (n *yearNode) Image(_ context.Context, ref string) (string, error) {
 }
 
 func (n *yearNode) Pull(_ context.Context, ref, _ string, _ func()) error {
-	id, _ := cluster.KeptImage(ref)
+	id, _ := cluster.StoredImage(ref)
 	n.tag(engineclient.ImageName(ref), id)
 	return nil
 }
@@ -331,7 +331,7 @@ func (n *yearNode) Images(context.Context) (images []engineclient.StoredImage, _
 	defer n.y.mu.Unlock()
 	inUse, names := map[string]bool{}, map[string][]string{}
 	for task := range n.y.world.Snapshot().Tasks() {
-		if id, _ := cluster.KeptImage(task.Spec.ContainerSpec.Image); task.NodeID == n.id {
+		if id, _ := cluster.StoredImage(task.Spec.ContainerSpec.Image); task.NodeID == n.id {
 			inUse[id] = true
 		}
 	}

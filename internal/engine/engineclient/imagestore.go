@@ -110,7 +110,7 @@ func (a *Adapter) DiscardPartialPulls(ctx context.Context) error {
 // registry that it pulled from, and for an image stored in the cluster that is a port which changes. So the digest of
 // such an image becomes its tag.
 func ImageName(ref string) string {
-	id, isStored := cluster.KeptImage(ref)
+	id, isStored := cluster.StoredImage(ref)
 	if !isStored {
 		return ref
 	}

@@ -65,18 +65,18 @@ func Backup(snap *cluster.Snapshot, hasVolumes bool, now time.Time) []Finding {
 	var f Finding
 	switch {
 	case expected && (now.After(due) || wallclock.Future(last.Taken, now)):
-		f = Bad(check, "Find the reason on the managers: 'journalctl -u miniswarm-backup'. Then make one: "+
+		f = Warn(check, "Find the reason on the managers: 'journalctl -u miniswarm-backup'. Then make one: "+
 			"'systemctl reset-failed miniswarm-backup; systemctl restart miniswarm-backup', or "+
 			"'miniswarm backup --all --key-file KEY FILE'.",
 			"a backup is overdue: one is expected every %s; %s: %s",
 			settings.BackupEvery.Text(snap.Cluster().Spec.Labels), title, DescribeBackup(last, now)).About(check)
 	case lacks != "":
-		f = Bad(check, "It lacks "+lacks+". Then make another backup.", "%s: %s", title, DescribeBackup(last, now))
+		f = Warn(check, "It lacks "+lacks+". Then make another backup.", "%s: %s", title, DescribeBackup(last, now))
 		if expected {
 			f = f.About(check + "/partial")
 		}
 	case expected:
-		f = Good(check, "%s: %s", title, DescribeBackup(last, now))
+		f = Pass(check, "%s: %s", title, DescribeBackup(last, now))
 	case !last.Taken.IsZero():
 		f = Note(check, "%s: %s", title, DescribeBackup(last, now))
 		f.Cure = "To get an alert when backups stop, run 'miniswarm update --backup-every 24h'."

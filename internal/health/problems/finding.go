@@ -46,8 +46,8 @@ func (f Finding) At(id string) Finding {
 	return f
 }
 
-// Good returns a finding that needs no action.
-func Good(check, says string, args ...any) Finding {
+// Pass returns a finding that needs no action.
+func Pass(check, says string, args ...any) Finding {
 	return Finding{Check: check, Level: Ok, Says: fmt.Sprintf(says, args...)}
 }
 
@@ -56,12 +56,12 @@ func Note(check, says string, args ...any) Finding {
 	return Finding{Check: check, Level: Ok, Says: fmt.Sprintf(says, args...), Notable: true}
 }
 
-// Bad returns a warning. hint says what to do.
-func Bad(check, hint, says string, args ...any) Finding {
+// Warn returns a warning. hint says what to do.
+func Warn(check, hint, says string, args ...any) Finding {
 	return Finding{Check: check, Level: Warning, Cure: hint, Says: fmt.Sprintf(says, args...)}
 }
 
-// Broken returns a failure. hint says what to do.
-func Broken(check, hint, says string, args ...any) Finding {
+// Fail returns a failure. hint says what to do.
+func Fail(check, hint, says string, args ...any) Finding {
 	return Finding{Check: check, Level: Failure, Cure: hint, Says: fmt.Sprintf(says, args...)}
 }

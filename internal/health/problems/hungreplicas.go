@@ -30,7 +30,7 @@ func HungReplicas(h *usage.History, snap *cluster.Snapshot) (found []Finding) {
 		slices.Sort(hung)
 		hint := fmt.Sprintf("Check 'miniswarm service logs %s', and restart the replicas with "+
 			"'miniswarm service update --force %[1]s'. A health check replaces hung replicas automatically.", svc.Spec.Name)
-		found = append(found, Bad("domains", hint,
+		found = append(found, Warn("domains", hint,
 			"service %s: requests to %s hang, so the reverse proxy prefers the other replicas",
 			svc.Spec.Name, strings.Join(hung, ", ")).About("hung/"+svc.Spec.Name).At(svc.ID))
 	}

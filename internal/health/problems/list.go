@@ -36,7 +36,7 @@ func List(findings ...[]Finding) (list []Finding) {
 func Stored(snap *cluster.Snapshot, managers []simulate.Manager, now time.Time) []Finding {
 	var leader, unreachable []Finding
 	if len(managers) > 0 && !slices.ContainsFunc(managers, func(m simulate.Manager) bool { return m.Leader }) {
-		leader = append(leader, Broken("leader",
+		leader = append(leader, Fail("leader",
 			"Start managers until more than half of them are running and can reach each other.",
 			"the cluster has no leader: replicas keep running, but nothing is repaired"))
 	}

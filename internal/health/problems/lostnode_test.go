@@ -42,8 +42,8 @@ func TestAdviceForADeadNodeNamesItsVolumes(t *testing.T) {
 	expect("no standby copy")
 	expect("recover from a backup with 'miniswarm volume import data NODE --from-backup FILE --key-file KEY'; " +
 		"to give up the data")
-	standby := cluster.SpareCopy{From: nodes[0].ID, Node: nodes[1].ID, Taken: w.Now()}
-	step(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Copies: []cluster.SpareCopy{standby}})))
+	standby := cluster.StandbyCopy{From: nodes[0].ID, Node: nodes[1].ID, Taken: w.Now()}
+	step(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Copies: []cluster.StandbyCopy{standby}})))
 	expect("volume move --from-copy data node2")
 }
 
@@ -51,7 +51,7 @@ func TestANodeThatHasLeftIsNoFailure(t *testing.T) {
 	n := &cluster.Node{}
 	n.ID, n.Description.Hostname = "n", "vm2"
 	n.Status = swarm.NodeStatus{State: swarm.NodeStateDown, Message: cluster.NodeLeftMessage}
-	want := Bad("nodes", "Run 'miniswarm node rm vm2'.", "vm2 has left the cluster")
+	want := Warn("nodes", "Run 'miniswarm node rm vm2'.", "vm2 has left the cluster")
 	if got := Nodes(snapshot(t, time.Now(), cluster.CreateOf(n)))[0]; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

@@ -49,7 +49,7 @@ func Nodes(snap *cluster.Snapshot) []Finding {
 		}
 		switch {
 		case n.EngineGone():
-			out = append(out, Broken(check, "On that node, run 'systemctl start docker'; if the engine hangs, "+
+			out = append(out, Fail(check, "On that node, run 'systemctl start docker'; if the engine hangs, "+
 				"'systemctl restart docker'.", "%s is %s: its Docker Engine is not responding, so it gets no new tasks",
 				n.Name(), n.State()).About(NodeSubject(n.ID)).At(n.ID))
 		case n.Status.State == swarm.NodeStateReady:
@@ -59,22 +59,22 @@ func Nodes(snap *cluster.Snapshot) []Finding {
 			if n.Spec.Role == swarm.NodeRoleManager {
 				remove = removeManager(ref)
 			}
-			out = append(out, Broken(check,
+			out = append(out, Fail(check,
 				"If that is the same machine, run "+remove+"."+volumeplace.LossAdvice(snap, n),
 				"%s (%s) is %s, and a new node has its host name and address", n.Name(), n.Status.Addr, n.Status.State,
 			).About(NodeSubject(n.ID)).At(n.ID))
 		case n.Status.Message == cluster.NodeLeftMessage:
-			out = append(out, Bad(check, "Run "+removeDown+"."+volumeplace.LossAdvice(snap, n),
+			out = append(out, Warn(check, "Run "+removeDown+"."+volumeplace.LossAdvice(snap, n),
 				"%s has left the cluster", n.Name()))
 		case n.Spec.Availability == swarm.NodeAvailabilityDrain:
-			out = append(out, Bad(check, "If it will not come back, run "+removeDown+"."+volumeplace.LossAdvice(snap, n),
+			out = append(out, Warn(check, "If it will not come back, run "+removeDown+"."+volumeplace.LossAdvice(snap, n),
 				"%s is drained and %s: %s", n.Name(), n.Status.State, n.Status.Message))
 		default:
 			start, remove := StartMachine, removeNode(ref)
 			if n.Spec.Role == swarm.NodeRoleManager {
 				start, remove = startManager(snap), removeManager(ref)
 			}
-			out = append(out, Broken(check,
+			out = append(out, Fail(check,
 				fmt.Sprintf("1. %s 2. Make sure that it reaches the managers. 3. If the machine is lost, run %s.",
 					start, remove)+volumeplace.LossAdvice(snap, n),
 				"%s (%s) is %s: %s", n.Name(), n.Status.Addr, n.Status.State, n.Status.Message).
@@ -88,7 +88,7 @@ func Nodes(snap *cluster.Snapshot) []Finding {
 	if unavailable > 0 {
 		says += fmt.Sprintf(", %d paused or drained", unavailable)
 	}
-	return append(append(out, sharedNames(snap)...), Good(check, "%s", says))
+	return append(append(out, sharedNames(snap)...), Pass(check, "%s", says))
 }
 
 // sharedNames finds ready nodes with the same host name, as machines from one template have.
@@ -102,7 +102,7 @@ func sharedNames(snap *cluster.Snapshot) (out []Finding) {
 	for _, name := range slices.Sorted(maps.Keys(addresses)) {
 		if all := addresses[name]; len(all) > 1 {
 			slices.Sort(all)
-			out = append(out, Bad("nodes", "Rename all but one with 'hostnamectl set-hostname NAME'.",
+			out = append(out, Warn("nodes", "Rename all but one with 'hostnamectl set-hostname NAME'.",
 				"%d nodes are named %s (%s), so messages and node.hostname constraints cannot tell them apart",
 				len(all), name, strings.Join(all, ", ")))
 		}
@@ -129,7 +129,7 @@ func UnreachableManager(snap *cluster.Snapshot, id, addr string) Finding {
 	if n := snap.Node(id); n != nil {
 		name, ref = n.Name(), Reference(snap, n)
 	}
-	return Broken("quorum",
+	return Fail("quorum",
 		fmt.Sprintf("1. %s 2. Open %s (TCP) between the managers. "+
 			"3. If the machine is lost, run %s, then add another manager.", startManager(snap), addr, removeManager(ref)),
 		"the leader has lost contact with manager %s (%s)", name, addr).About(NodeSubject(id)).At(id)

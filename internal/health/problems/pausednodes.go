@@ -33,7 +33,7 @@ func PausedWithOldVersion(snap *cluster.Snapshot, s *cluster.Service) (names []s
 func skippedByUpdates(snap *cluster.Snapshot) (found []Finding) {
 	for s := range snap.Services() {
 		if names := PausedWithOldVersion(snap, s); len(names) > 0 {
-			found = append(found, Bad("services", "Run 'miniswarm node update --availability active "+names[0]+"'.",
+			found = append(found, Warn("services", "Run 'miniswarm node update --availability active "+names[0]+"'.",
 				"%s still runs an old version on %s, because updates skip paused nodes",
 				s.Spec.Name, strings.Join(names, ", ")).At(s.ID))
 		}

@@ -38,7 +38,7 @@ func rolledBack(snap *cluster.Snapshot, s *cluster.Service, now time.Time) []Fin
 	hint := fmt.Sprintf("1. Find the reason: 'miniswarm service ps %s' and 'miniswarm service logs %[1]s'. "+
 		"2. Deploy a corrected version, or run 'miniswarm service update %[1]s' to stay with the old one.", name)
 	subject := fmt.Sprint("rollback/", name, "/", cmp.Or(u.StartedAt, &time.Time{}).Unix())
-	return []Finding{Bad("services", hint, "the update of %s failed and was rolled back%s", name, why).
+	return []Finding{Warn("services", hint, "the update of %s failed and was rolled back%s", name, why).
 		About(subject).At(s.ID)}
 }
 
@@ -78,7 +78,7 @@ func failedReleases(snap *cluster.Snapshot, now time.Time) (found []Finding) {
 		history := histories[stack]
 		r, why := history[0], ""
 		if r.State == cluster.ReleaseInterrupted && wallclock.Age(r.CreatedAt, now) <= rollbackShown {
-			found = append(found, Bad("services",
+			found = append(found, Warn("services",
 				fmt.Sprintf("Repeat the command, or run 'miniswarm stack rollback %s'.", stack),
 				"release %d of stack %s was interrupted, so only some services have it", r.Number, stack,
 			).About(fmt.Sprint("release/", stack, "/", r.Number)))
@@ -86,7 +86,7 @@ func failedReleases(snap *cluster.Snapshot, now time.Time) (found []Finding) {
 		}
 		if releases.BrokeDomain(r) && wallclock.Age(r.UpdatedAt, now) <= rollbackShown &&
 			releases.Of(snap, stack, now).RunsNewest() {
-			found = append(found, Bad("services",
+			found = append(found, Warn("services",
 				fmt.Sprintf("Fix the cause and deploy again, or run 'miniswarm stack rollback %s'.", stack),
 				"release %d of stack %s failed: %s", r.Number, stack, r.Reason,
 			).About(fmt.Sprint("release/", stack, "/", r.Number)))
@@ -98,7 +98,7 @@ func failedReleases(snap *cluster.Snapshot, now time.Time) (found []Finding) {
 		if i := slices.IndexFunc(history[1:], func(r *cluster.Release) bool { return !r.Found }); i >= 0 {
 			why, _, _ = strings.Cut(history[1+i].Reason, "\n")
 		}
-		found = append(found, Bad("services",
+		found = append(found, Warn("services",
 			fmt.Sprintf("Find the reason with 'miniswarm stack history %s', and deploy a corrected version.", stack),
 			"a deployment of stack %s failed and was rolled back to release %d: %s", stack, r.Restores,
 			cmp.Or(why, "no reason is recorded")).About(fmt.Sprint("release/", stack, "/", r.Number)))

@@ -31,11 +31,11 @@ func Services(snap *cluster.Snapshot, now time.Time) []Finding {
 	case len(out) > 0:
 		return out
 	case total == 0:
-		return []Finding{Good(check, "there are no services")}
+		return []Finding{Pass(check, "there are no services")}
 	case total == 1:
-		return []Finding{Good(check, "the only service is in its desired state")}
+		return []Finding{Pass(check, "the only service is in its desired state")}
 	}
-	return []Finding{Good(check, "all %d services are in their desired state", total)}
+	return []Finding{Pass(check, "all %d services are in their desired state", total)}
 }
 
 func failingServices(snap *cluster.Snapshot, now time.Time) (updates, incomplete []Finding) {
@@ -57,14 +57,14 @@ func failingServices(snap *cluster.Snapshot, now time.Time) (updates, incomplete
 				"2. Correct it with a new update, such as 'miniswarm service update --image IMAGE " + name + "'"
 			switch {
 			case u.State == swarm.UpdateStatePaused && s.JobStatus != nil: // a job has no update to undo
-				updates = append(updates, Bad(check,
+				updates = append(updates, Warn(check,
 					"Find the reason: 'miniswarm service ps "+name+"' and 'miniswarm service logs "+name+"'.",
 					"%s: %s", name, u.Message).About("job/"+name).At(s.ID))
 			case u.State == swarm.UpdateStatePaused:
-				updates = append(updates, Bad(check, advice+", or "+rollbackHint(s, history),
+				updates = append(updates, Warn(check, advice+", or "+rollbackHint(s, history),
 					"the update of %s is paused%s", name, whyPaused(snap, s)).About("update/"+name).At(s.ID))
 			case u.State == swarm.UpdateStateRollbackPaused:
-				updates = append(updates, Bad(check, advice+".",
+				updates = append(updates, Warn(check, advice+".",
 					"the rollback of %s is paused%s", name, whyPaused(snap, s)).About("update/"+name).At(s.ID))
 			default:
 				updates = append(updates, rolledBack(snap, s, now)...)
@@ -144,12 +144,12 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Findi
 		return Finding{}, true
 	}
 	name := s.Spec.Name
-	todo, finding := findReason(name), Bad
+	todo, finding := findReason(name), Warn
 	if wasRejected && !imageref.HasDigest(s.Spec.TaskTemplate) { // no registry has confirmed the image
 		todo += " " + advice.PushImage
 	}
 	if running == 0 && (len(ended.GivenUp) == 0 || len(s.Endpoint.Ports) > 0 || cluster.HasDomain(s.Spec.Labels)) {
-		finding = Broken // but a step that has failed, such as a migration, leaves the application running
+		finding = Fail // but a step that has failed, such as a migration, leaves the application running
 	}
 	if len(ended.GivenUp) > 0 {
 		return finding("services", todo+" Then try again: 'miniswarm service update "+name+"'.",
@@ -185,14 +185,14 @@ func furtherTasks(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f 
 	for t := range snap.TasksOfService(s.ID) {
 		if t.Wanted() && t.Status.State == swarm.TaskStatePending && t.Status.Err != "" &&
 			(isJob(s) || statuscode.NoSuitableNode.In(t.Status.Err)) {
-			return Bad("services", findReason(name), "%s: a task is waiting: %s", name, t.Status.Err), false
+			return Warn("services", findReason(name), "%s: a task is waiting: %s", name, t.Status.Err), false
 		}
 	}
 	if isJob(s) {
 		rule := outcome.CrashRuleOf(snap, s, now)
 		for _, r := range replicasOf(snap, s) {
 			if r.current != nil && len(r.history(rule).RecentCrashes(now)) > 1 { // only completing is a recovery
-				return Bad("services", findReason(name), "%s: its tasks keep failing: %s", name, r.lastExit()), false
+				return Warn("services", findReason(name), "%s: its tasks keep failing: %s", name, r.lastExit()), false
 			}
 		}
 	}

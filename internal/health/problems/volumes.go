@@ -13,16 +13,16 @@ import (
 func MissingVolumes(snap *cluster.Snapshot, l *volumelist.List) (found []Finding) {
 	for _, e := range l.Volumes {
 		if old, hint := volumeplace.UnrestoredOn(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID}); old != "" {
-			found = append(found, Bad("volumes", "To bring it back, "+hint+".",
+			found = append(found, Warn("volumes", "To bring it back, "+hint+".",
 				"the recovery has not restored volume %s from %s", e.Name, old).About("unrestored/"+e.Name+"/"+e.NodeID))
 		}
 		if !e.Gone {
 			continue
 		}
-		report := Bad
+		report := Warn
 		hint := fmt.Sprintf("If it was deleted on purpose, run 'miniswarm volume rm --node %s %s'", e.Node, e.Name)
 		if len(e.Services) > 0 {
-			report = Broken
+			report = Fail
 			hint = "To give up the data, run " +
 				volumeplace.GiveUpCommand(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID})
 		}
@@ -51,7 +51,7 @@ func StaleCopies(l *volumelist.List) (found []Finding) {
 		if c.Error != "" {
 			why = "has failed (" + c.Error + ")"
 		}
-		found = append(found, Bad("volumes",
+		found = append(found, Warn("volumes",
 			fmt.Sprintf("Run 'miniswarm volume copy %[1]s %[2]s' to try now, "+
 				"or 'miniswarm volume rm --spare --node %[2]s %[1]s' to remove the copy.", e.Name, e.Node),
 			"the renewal of the standby copy of volume %s on %s %s; %s", e.Name, e.NodeText(), why, has,

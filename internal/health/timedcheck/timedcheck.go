@@ -33,7 +33,7 @@ const Hint = "Look for high CPU, memory or disk load on that machine ('top', 'dm
 // TimedOut returns the finding of a check without a result. It is a warning: nothing is known to have failed, or to
 // work.
 func TimedOut(check, says string, args ...any) problems.Finding {
-	f := problems.Bad(check, Hint, says, args...)
+	f := problems.Warn(check, Hint, says, args...)
 	f.TimedOut = true
 	return f
 }

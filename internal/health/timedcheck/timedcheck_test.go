@@ -14,7 +14,7 @@ func TestFindingsSurviveATimeout(t *testing.T) {
 		failing := func(name string, block func(context.Context)) Check {
 			return Check{name, func(ctx context.Context) []problems.Finding {
 				block(ctx)
-				return []problems.Finding{problems.Broken(name, "Fix it.", "failed")}
+				return []problems.Finding{problems.Fail(name, "Fix it.", "failed")}
 			}}
 		}
 		quick := failing("quick", func(context.Context) {})

@@ -58,7 +58,7 @@ func Warnings(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]str
 			warnings = append(warnings, lostRestrictions(snap, spec, old, restriction)...)
 		}
 	}
-	if cluster.HasGuardedDomain(spec.Labels) && spec.EndpointSpec != nil {
+	if cluster.HasRestrictedDomain(spec.Labels) && spec.EndpointSpec != nil {
 		for _, p := range spec.EndpointSpec.Ports {
 			if cluster.HostAddress(p).IsLoopback() {
 				continue
@@ -74,7 +74,7 @@ func Warnings(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]str
 // Closed says which services serve nobody because a restriction cannot be read, and why.
 func Closed(snap *cluster.Snapshot) (texts []string) {
 	for svc := range snap.Services() {
-		if cluster.HasGuardedDomain(svc.Spec.Labels) {
+		if cluster.HasRestrictedDomain(svc.Spec.Labels) {
 			if _, err := Of(snap, svc); err != nil {
 				texts = append(texts, fmt.Sprintf("the domains of service %s return 503: %v", svc.Spec.Name, err))
 			}

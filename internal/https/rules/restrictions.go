@@ -121,7 +121,7 @@ func LastOwner(snap *cluster.Snapshot, stack string, d cluster.Domain) (then *sw
 	hasIt := func(spec swarm.ServiceSpec) bool { return slices.ContainsFunc(domain.Of(&spec), d.SameRoute) }
 	for svc := range snap.Services() {
 		if svc.Spec.Labels[cluster.LabelStack] == stack && svc.PreviousSpec != nil && hasIt(*svc.PreviousSpec) &&
-			cluster.HasGuardedDomain(svc.PreviousSpec.Labels) {
+			cluster.HasRestrictedDomain(svc.PreviousSpec.Labels) {
 			return svc.PreviousSpec, svc
 		}
 	}
@@ -143,7 +143,8 @@ func lostRestrictions(
 		if slices.ContainsFunc(domain.InLabels(old), d.SameRoute) {
 			continue
 		}
-		if then, _ := LastOwner(snap, spec.Labels[cluster.LabelStack], d); then != nil && restriction.Text(then.Labels) != "" {
+		then, _ := LastOwner(snap, spec.Labels[cluster.LabelStack], d)
+		if then != nil && restriction.Text(then.Labels) != "" {
 			texts = append(texts, fmt.Sprintf("%s is no longer protected by --%s, as it was at service %s: "+
 				"give service %s that access restriction too, unless this is intended",
 				d.URL(), restriction.Name, then.Name, spec.Name))
@@ -155,7 +156,7 @@ func lostRestrictions(
 // OpenPaths says which paths and names below a restricted domain belong to a service without a restriction.
 func OpenPaths(snap *cluster.Snapshot) (texts []string) {
 	for svc := range snap.Services() {
-		if cluster.HasGuardedDomain(svc.Spec.Labels) {
+		if cluster.HasRestrictedDomain(svc.Spec.Labels) {
 			texts = append(texts, openPathsBeside(snap, svc.Spec)...)
 		}
 	}
@@ -168,11 +169,11 @@ func openPathsBeside(snap *cluster.Snapshot, spec swarm.ServiceSpec) (texts []st
 	for other := range snap.Services() {
 		texts = slices.Concat(texts, exposedByStripping(&spec, &other.Spec), exposedByStripping(&other.Spec, &spec))
 		restricted, open := &spec, &other.Spec
-		if !cluster.HasGuardedDomain(restricted.Labels) {
+		if !cluster.HasRestrictedDomain(restricted.Labels) {
 			restricted, open = open, restricted
 		}
 		if other.Spec.Name == spec.Name ||
-			!cluster.HasGuardedDomain(restricted.Labels) || cluster.HasGuardedDomain(open.Labels) {
+			!cluster.HasRestrictedDomain(restricted.Labels) || cluster.HasRestrictedDomain(open.Labels) {
 			continue
 		}
 		for _, d := range domain.Of(open) {

@@ -35,7 +35,7 @@ type record struct {
 }
 
 func (r record) isStored() bool {
-	_, isStored := cluster.KeptImage(r.Ref)
+	_, isStored := cluster.StoredImage(r.Ref)
 	return isStored
 }
 

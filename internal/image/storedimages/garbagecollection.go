@@ -24,7 +24,7 @@ const (
 func neededIDs(snap *cluster.Snapshot) map[string]bool {
 	ids := map[string]bool{}
 	for spec := range snap.NeededSpecs() {
-		for _, id := range cluster.KeptImages(spec) {
+		for _, id := range cluster.StoredImages(spec) {
 			ids[id] = true
 		}
 	}
@@ -42,7 +42,7 @@ func Needed(snap *cluster.Snapshot, refs []string) []string {
 	for image := range images {
 		tagged, _, _ := strings.Cut(image, "@") // an engine may know the image by its tag alone
 		needed[identity(image)], needed[identity(tagged)] = true, true
-		if id, kept := cluster.KeptImage(image); kept { // and a kept one by its repository, with the digest as its tag
+		if id, kept := cluster.StoredImage(image); kept { // and a kept one by its repository, with the digest as its tag
 			needed[repository(tagged)+":"+strings.TrimPrefix(id, "sha256:")] = true
 		}
 	}

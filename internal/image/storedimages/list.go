@@ -69,7 +69,7 @@ func Size(snap *cluster.Snapshot) (bytes int64) {
 func servicesByImage(snap *cluster.Snapshot) map[string][]string {
 	names := map[string][]string{}
 	for svc := range snap.Services() {
-		for _, id := range cluster.KeptImages(&svc.Spec.TaskTemplate) {
+		for _, id := range cluster.StoredImages(&svc.Spec.TaskTemplate) {
 			names[id] = append(names[id], svc.Spec.Name)
 		}
 	}

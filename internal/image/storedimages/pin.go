@@ -30,7 +30,7 @@ func Pin(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) 
 	if ref == running && !Internal(ref) {
 		return nil // scaling a service must not exchange its image for one that was pushed since
 	}
-	id, pinned := cluster.KeptImage(ref)
+	id, pinned := cluster.StoredImage(ref)
 	img := snap.Image(id)
 	if !pinned {
 		var name string
@@ -127,7 +127,7 @@ func checkPlatforms(snap *cluster.Snapshot, img *cluster.Image, placement swarm.
 // returns prevent the image's removal before the spec is committed. Other specs get none, because older managers cannot
 // read them.
 func Require(snap *cluster.Snapshot, spec *swarm.ServiceSpec) ([]cluster.Guard, error) {
-	ids := cluster.KeptImages(&spec.TaskTemplate)
+	ids := cluster.StoredImages(&spec.TaskTemplate)
 	if len(ids) == 0 {
 		return nil, nil
 	}

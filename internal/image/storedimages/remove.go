@@ -55,7 +55,7 @@ func whyNeeded(snap *cluster.Snapshot, img *cluster.Image) (why, step string) {
 	}
 	for t := range snap.Tasks() {
 		switch {
-		case cluster.Terminal(t.Status.State) || !slices.Contains(cluster.KeptImages(&t.Spec), img.ID):
+		case cluster.Terminal(t.Status.State) || !slices.Contains(cluster.StoredImages(&t.Spec), img.ID):
 		case t.OneOff != nil:
 			return "it is used by one-off task " + t.FullName(),
 				"wait for it to finish, or run 'miniswarm task stop " + t.ID + "'"

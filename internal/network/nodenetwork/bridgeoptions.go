@@ -10,8 +10,8 @@ import (
 // Some options of Docker's bridge driver confine containers. Overlay networks do not apply them, so Compose files and
 // the API must refuse them.
 
-// ConfiningOption returns the first option that would confine the containers of a bridge network, and what to do instead. The
-// name is "" if there is none.
+// ConfiningOption returns the first option that would confine the containers of a bridge network, and what to do
+// instead. The name is "" if there is none.
 func ConfiningOption(options map[string]string) (name, advice string) {
 	const useInternal = "make the network internal"
 	for _, name := range slices.Sorted(maps.Keys(options)) {

@@ -39,7 +39,9 @@ func Unproven(t *cluster.Task) bool { return outcome.Held(&t.Task) && t.Status.E
 
 // Of returns what the agent of an open task is told. It is pending if the baseline must be observed again first.
 // current is false for a task of an earlier version, which keeps the settings of that version.
-func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baseline) (r protocol.Readiness, current bool) {
+func Of(
+	snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baseline,
+) (r protocol.Readiness, current bool) {
 	labels := t.ServiceAnnotations.Labels
 	current = !IsOutdated(t, svc)
 	if current {

@@ -35,8 +35,8 @@ func (h Host) AddRoutes(mux *http.ServeMux) {
 	}))
 	mux.Handle("POST "+takeover.PathReturn, serve(h.goBack))
 	mux.Handle("POST "+takeover.PathRestore, serve(h.restoreAll))
-	mux.Handle("POST "+takeover.PathRetake, serve(func(ctx context.Context, req api.TakeOverRequest) (any, error) {
-		return nil, h.retake(ctx, req)
+	mux.Handle("POST "+takeover.PathUndoRestore, serve(func(ctx context.Context, req api.TakeOverRequest) (any, error) {
+		return nil, h.undoRestore(ctx, req)
 	}))
 }
 

@@ -64,7 +64,7 @@ func describe(svc *cluster.Service, d cluster.Domain, expected int) api.DomainRe
 	return api.DomainResponse{
 		URL: d.URL(), Service: svc.Spec.Name, Expected: outcome.AsHTTP(max(0, expected)),
 		ReadyTimeout: settings.ReadyTimeoutOf(svc.Spec.Labels), IsPort: d.IsPort(),
-		Restricted: cluster.HasGuardedDomain(svc.Spec.Labels) && !d.IsPort(),
+		Restricted: cluster.HasRestrictedDomain(svc.Spec.Labels) && !d.IsPort(),
 	}
 }
 

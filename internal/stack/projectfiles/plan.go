@@ -116,7 +116,7 @@ func (p *Plan) deployedSeed(d decision) (id string, ok bool) {
 // IsDeployed reports whether a mount of the stack has the files with that id now.
 func (p *Plan) IsDeployed(id string) bool {
 	return slices.ContainsFunc(p.binds, func(b *bind) bool {
-		return slices.Contains(cluster.KeptImages(&p.deployed(b.service).TaskTemplate), id)
+		return slices.Contains(cluster.StoredImages(&p.deployed(b.service).TaskTemplate), id)
 	})
 }
 

@@ -132,7 +132,7 @@ func (p *Project) Question() api.SourcesRequest {
 		}
 	}
 	for _, old := range p.Deployed {
-		q.Images = append(q.Images, cluster.KeptImages(&old.Spec.TaskTemplate)...)
+		q.Images = append(q.Images, cluster.StoredImages(&old.Spec.TaskTemplate)...)
 		for _, h := range hostdata.Of(&old.Spec) {
 			q.Volumes = append(q.Volumes, h.Volume)
 		}

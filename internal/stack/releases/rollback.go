@@ -428,7 +428,7 @@ func (b *rollback) record(svc, old *cluster.Service, change cluster.Change) {
 	if old != nil {
 		warnings = append(warnings, specs.HostModeWarnings(old, svc.Spec)...)
 	}
-	for _, id := range cluster.KeptImages(&svc.Spec.TaskTemplate) {
+	for _, id := range cluster.StoredImages(&svc.Spec.TaskTemplate) {
 		if img := b.snap.Image(id); img == nil || len(img.Holders) == 0 { // as after a recovery from a backup
 			warnings = append(warnings, "no manager has the image or the files of this release, so it starts only on "+
 				"nodes that still have them; if it does not, deploy that version from its directory")

@@ -51,9 +51,9 @@ type Plan struct {
 	Steps   api.TakeOverRequest
 	// Images has those that keep Compose's version, by the names of their services.
 	Images map[string]string
-	// Retakes is set if the Steps only undo the way back. Removed has the networks that they remove.
-	Retakes bool
-	Removed []api.ComposeNetwork
+	// UndoesRestore is set if the Steps only undo the way back. Removed has the networks that they remove.
+	UndoesRestore bool
+	Removed       []api.ComposeNetwork
 }
 
 // decider is one call of [Decide].
@@ -67,7 +67,7 @@ type decider struct {
 // Decide says whether the stack may be deployed, and what must be done to the project first.
 func Decide(f Facts) Plan {
 	d := &decider{Facts: f, Plan: Plan{Images: make(map[string]string)}}
-	f.Projects = d.planRetake()
+	f.Projects = d.planUndoRestore()
 	d.Projects = f.Projects
 	same := slices.DeleteFunc(slices.Clone(f.Projects), func(p api.ComposeProject) bool { return !f.isSameProject(p) })
 	inTheWay := slices.DeleteFunc(slices.Clone(same), func(p api.ComposeProject) bool { return len(f.conflicts(p)) == 0 })

@@ -12,7 +12,7 @@
 //	takeover/networks.go                   decides which of the project's networks are removed
 //	composehost/record.go, restore.go      record what the takeover changes, and restore it after "stack rm --wait"
 //	takeover/wayback.go                    decides whether that is safe, and words the commands
-//	composehost/retake.go                  undoes it if the stack returns instead of Compose
+//	composehost/undorestore.go             undoes it if the stack returns instead of Compose
 //	internal/client/deploy/goback.go       goes back after a removal, or a failure with --rollback-on-failure
 //
 // A takeover adds only a derived label to the specs (hostname.go), so the next deployment is an ordinary one.

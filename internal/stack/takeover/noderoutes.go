@@ -12,11 +12,11 @@ const DiffTimeout = 12 * time.Second
 
 // The routes of a node, which only the leader calls.
 const (
-	PathFind    = "/compose/find"    // api.ComposeQuery; []api.ComposeProject
-	PathStop    = "/compose/stop"    // api.TakeOverRequest
-	PathReturn  = "/compose/return"  // ReturnRequest; []string
-	PathRestore = "/compose/restore" // RestoreRequest; []api.RestoredProject
-	PathRetake  = "/compose/retake"  // api.TakeOverRequest
+	PathFind        = "/compose/find"    // api.ComposeQuery; []api.ComposeProject
+	PathStop        = "/compose/stop"    // api.TakeOverRequest
+	PathReturn      = "/compose/return"  // ReturnRequest; []string
+	PathRestore     = "/compose/restore" // RestoreRequest; []api.RestoredProject
+	PathUndoRestore = "/compose/retake"  // api.TakeOverRequest
 )
 
 // RestoreRequest follows a [ReturnRequest] once the whole stack is removed.

@@ -127,16 +127,16 @@ func WritesData(c api.ComposeContainer) bool {
 	})
 }
 
-// planRetake lets a removed stack be deployed again without --take-over, if nobody has used the way back. It returns
-// the projects as they will be then.
-func (d *decider) planRetake() []api.ComposeProject {
+// planUndoRestore lets a removed stack be deployed again without --take-over, if nobody has used the way back. It
+// returns the projects as they will be then.
+func (d *decider) planUndoRestore() []api.ComposeProject {
 	i := slices.IndexFunc(d.Projects, func(p api.ComposeProject) bool { return p.RestoredBy == d.Stack })
 	if d.Requested || i < 0 {
 		return d.Projects
 	}
 	projects := slices.Clone(d.Projects)
 	p := &projects[i]
-	d.Retakes, d.Steps = true, api.TakeOverRequest{NodeID: p.NodeID, Project: p.Name}
+	d.UndoesRestore, d.Steps = true, api.TakeOverRequest{NodeID: p.NodeID, Project: p.Name}
 	d.planNetworks(*p)
 	p.Networks, p.Containers = nil, slices.Clone(p.Containers)
 	for i := range p.Containers {

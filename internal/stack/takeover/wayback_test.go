@@ -35,7 +35,7 @@ func TestOnlyCurrentAndUnusedDataIsRestored(t *testing.T) {
 func TestAnUnusedWayBackNeedsNoFlag(t *testing.T) {
 	restored := func(b *blog) { b.project.RestoredBy = "blog" }
 	b := newBlog(stopped, startsAtBoot, noAnonymous, restored)
-	if p := Decide(b.Facts); !p.Retakes || len(p.Refusals) > 0 || len(p.Removed) != 1 || !b.db.StartsAtBoot {
+	if p := Decide(b.Facts); !p.UndoesRestore || len(p.Refusals) > 0 || len(p.Removed) != 1 || !b.db.StartsAtBoot {
 		t.Errorf("got %+v", p)
 	}
 	for i, changes := range [][]change{{noAnonymous}, {restored}, {noAnonymous, restored, guest}} {

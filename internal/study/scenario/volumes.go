@@ -112,7 +112,7 @@ func placeOf(snap *cluster.Snapshot, ref string) (Answer, error) {
 // copyAgeOf answers how old the newest standby copy of a volume is, in whole minutes.
 func copyAgeOf(snap *cluster.Snapshot, ref string, now time.Time) (Answer, error) {
 	volume, err := findVolume(snap, ref)
-	var newest cluster.SpareCopy
+	var newest cluster.StandbyCopy
 	if v := snap.Volume(volume); v != nil {
 		for _, c := range v.Copies {
 			if c.Taken.After(newest.Taken) {

@@ -111,7 +111,7 @@ func elsewhere(snap *cluster.Snapshot, name, node string) string {
 	if !slices.ContainsFunc(others, func(id string) bool { return checkReachable(snap, id) != nil }) {
 		advice += " --force"
 	}
-	onNode := func(c cluster.SpareCopy) bool { return c.Node == node }
+	onNode := func(c cluster.StandbyCopy) bool { return c.Node == node }
 	if v := snap.Volume(name); v != nil && slices.ContainsFunc(v.Copies, onNode) { // the move would take the copy
 		advice = fmt.Sprintf("'miniswarm volume rm --spare --node %s %s', which deletes the standby copy, and then %s",
 			here, name, advice)

@@ -53,7 +53,7 @@ func moved(from, to string) []cluster.OutdatedVolume {
 }
 
 func TestAnExportTakesOldDataOnlyWhenAsked(t *testing.T) {
-	v := &cluster.Volume{Outdated: moved("a", "b"), Copies: []cluster.SpareCopy{{Node: "c", Taken: time.Now()}}}
+	v := &cluster.Volume{Outdated: moved("a", "b"), Copies: []cluster.StandbyCopy{{Node: "c", Taken: time.Now()}}}
 	for _, c := range []struct {
 		snap    *cluster.Snapshot
 		ref     string
@@ -107,7 +107,7 @@ func TestAnImportBecomesCurrent(t *testing.T) {
 }
 
 func TestAnImportSaysHowToUseItsData(t *testing.T) {
-	standby := &cluster.Volume{Copies: []cluster.SpareCopy{{Node: "b", From: "a"}}}
+	standby := &cluster.Volume{Copies: []cluster.StandbyCopy{{Node: "b", From: "a"}}}
 	for want, snap := range map[string]*cluster.Snapshot{
 		"run 'miniswarm volume move db b --from-copy'":                      state(t, "a", "a", nil),
 		"run 'miniswarm volume move db b --from-copy --force'":              state(t, "a", "", nil),

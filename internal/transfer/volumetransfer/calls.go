@@ -39,7 +39,7 @@ const maxResumes = 10
 var errUncleaned = errors.New("the target has not yet deleted what an earlier transfer has left there")
 
 // callStep makes the calls of a transfer's step once.
-func (c *Carrier) callStep(ctx context.Context, w *work, g group) error {
+func (c *Coordinator) callStep(ctx context.Context, w *work, g group) error {
 	switch g.Step {
 	case cluster.StepFinish:
 		return c.copyEach(ctx, w, g, c.cfg.Nodes.Finish)
@@ -75,13 +75,13 @@ func (c *Carrier) callStep(ctx context.Context, w *work, g group) error {
 	return both.Wait()
 }
 
-func (c *Carrier) transferOf(g group, v *cluster.Volume) volumecopy.Transfer {
+func (c *Coordinator) transferOf(g group, v *cluster.Volume) volumecopy.Transfer {
 	path, _ := volumecopy.FindHostPath(c.cfg.Store.Snapshot(), v.Name)
 	return volumecopy.Transfer{ID: g.ID, Volume: v.Name, From: g.From, To: g.To, Host: path}
 }
 
 // copyEach makes a call for one volume after the other. The progress is that of all.
-func (c *Carrier) copyEach(
+func (c *Coordinator) copyEach(
 	ctx context.Context, w *work, g group,
 	call func(context.Context, volumecopy.Transfer, func(volumecopy.Progress)) (volumecopy.Result, error),
 ) error {
@@ -106,7 +106,7 @@ func (c *Carrier) copyEach(
 }
 
 // advanced notes progress. Earlier errors no longer count once data travels again.
-func (c *Carrier) advanced(w *work, p volumecopy.Progress) {
+func (c *Coordinator) advanced(w *work, p volumecopy.Progress) {
 	c.updateAttempt(w, func(a *attempt) {
 		if a.progress = p; a.err != nil && p.Done > 0 && a.resumed < maxResumes {
 			a.err, a.resumed = nil, a.resumed+1
@@ -121,7 +121,7 @@ func ofVolume(g group, v *cluster.Volume, err error) error {
 	return fmt.Errorf("volume %s: %w", v.Name, err)
 }
 
-func (c *Carrier) copyToStandby(ctx context.Context, w *work, g group) error {
+func (c *Coordinator) copyToStandby(ctx context.Context, w *work, g group) error {
 	var transfers []volumecopy.Transfer
 	snap := c.cfg.Store.Snapshot()
 	for _, v := range g.volumes {
@@ -159,7 +159,7 @@ func (c *Carrier) copyToStandby(ctx context.Context, w *work, g group) error {
 }
 
 // pullImages brings the images of the replicas to the target, so that they do not stop for a node that lacks them.
-func (c *Carrier) pullImages(ctx context.Context, snap *cluster.Snapshot, g group) error {
+func (c *Coordinator) pullImages(ctx context.Context, snap *cluster.Snapshot, g group) error {
 	pulled := map[volumecopy.Image]bool{}
 	for _, u := range usersOfTransfer(snap, g) {
 		image := volumecopy.Image{Name: u.task.Spec.ContainerSpec.Image, Auth: u.service.RegistryAuth}
@@ -176,7 +176,7 @@ func (c *Carrier) pullImages(ctx context.Context, snap *cluster.Snapshot, g grou
 	return nil
 }
 
-func (c *Carrier) activate(ctx context.Context, g group) error {
+func (c *Coordinator) activate(ctx context.Context, g group) error {
 	for _, v := range g.volumes {
 		if v.Transfer.InPlace {
 			continue
@@ -193,7 +193,7 @@ func (c *Carrier) activate(ctx context.Context, g group) error {
 }
 
 // clean deletes a leftover.
-func (c *Carrier) clean(ctx context.Context, w *work, volume string, left cluster.VolumeLeftover) error {
+func (c *Coordinator) clean(ctx context.Context, w *work, volume string, left cluster.VolumeLeftover) error {
 	if left.Copy {
 		return c.cfg.Nodes.RemoveCopy(ctx, left.Node, volume)
 	}

@@ -10,7 +10,7 @@ import (
 
 func TestCopyIsRenewedAfterTheClockIsCorrected(t *testing.T) {
 	now := time.Now()
-	c := cluster.SpareCopy{Schedule: "0 3 * * *", Tried: clockstep.By(t, now, 2400*time.Hour)}
+	c := cluster.StandbyCopy{Schedule: "0 3 * * *", Tried: clockstep.By(t, now, 2400*time.Hour)}
 	if !due(c, now.Add(time.Minute)) {
 		t.Errorf("the copy waits until %v", nextRenewal(c))
 	}

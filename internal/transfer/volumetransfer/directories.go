@@ -18,7 +18,9 @@ import (
 // This file has the rules for transferring host data: directories and files that are registered as volumes with bind
 // options, and keep their path on the target node.
 
-func (c *Carrier) inspect(ctx context.Context, snap *cluster.Snapshot, node, volume string) (volumecopy.Info, error) {
+func (c *Coordinator) inspect(
+	ctx context.Context, snap *cluster.Snapshot, node, volume string,
+) (volumecopy.Info, error) {
 	if path, ok := volumecopy.FindHostPath(snap, volume); ok {
 		return c.cfg.Nodes.InspectPath(ctx, node, path, snap.Volume(volume).OutdatedOn(node))
 	}

@@ -16,6 +16,6 @@
 //
 // The decisions are pure functions: movesteps.go has the steps, ending.go what an end changes, garbagecollection.go the
 // removal of leftovers, and schedule.go the renewals. preflight.go checks requests, with move.go, restore.go,
-// standbycopy.go and drain.go. A [Carrier] runs the transfers (transferloop.go): it makes the calls to the nodes, see
-// package volumecopy, and commits what was decided. [Simulated] models the nodes.
+// standbycopy.go and drain.go. A [Coordinator] runs the transfers (transferloop.go): it makes the calls to the nodes,
+// see package volumecopy, and commits what was decided. [Simulated] models the nodes.
 package volumetransfer

@@ -24,7 +24,7 @@ const maxReasons = 5
 // MoveAll begins to move the volumes that services use on a node, and chooses the targets.
 // The response includes the moves from the node that are going on already. Clients of every version repeat the request
 // until it has no moves, so it fails only when all that is left cannot move.
-func (c *Carrier) MoveAll(ctx context.Context, node string, dry bool) (response api.TransferPlans, err error) {
+func (c *Coordinator) MoveAll(ctx context.Context, node string, dry bool) (response api.TransferPlans, err error) {
 	if n, _ := objects.FindLiveNode(c.cfg.Store.Snapshot(), strings.TrimSpace(node)); n != nil && !dry {
 		planned := c.beginDrain(ctx, n)
 		defer func() { planned(response, err) }()
@@ -48,7 +48,7 @@ func (c *Carrier) MoveAll(ctx context.Context, node string, dry bool) (response 
 
 // PreviewAll returns the changes that take snap to the end of the moves that MoveAll would begin. It fails if
 // something would stay.
-func (c *Carrier) PreviewAll(ctx context.Context, snap *cluster.Snapshot, node string) ([]cluster.Change, error) {
+func (c *Coordinator) PreviewAll(ctx context.Context, snap *cluster.Snapshot, node string) ([]cluster.Change, error) {
 	p := c.preflights(ctx, true)(snap)
 	if err := p.moveAll(node); err != nil {
 		return nil, err

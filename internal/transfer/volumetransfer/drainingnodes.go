@@ -34,7 +34,7 @@ func (d drain) goesOn(n *cluster.Node, now time.Time) bool {
 }
 
 // beginDrain marks a node. The caller passes the result of its request to the returned function.
-func (c *Carrier) beginDrain(ctx context.Context, n *cluster.Node) (planned func(api.TransferPlans, error)) {
+func (c *Coordinator) beginDrain(ctx context.Context, n *cluster.Node) (planned func(api.TransferPlans, error)) {
 	isNew := !slices.Contains(c.draining(c.cfg.Store.Snapshot()), n.ID)
 	c.mu.Lock()
 	c.drains[n.ID] = drain{}
@@ -53,7 +53,7 @@ func (c *Carrier) beginDrain(ctx context.Context, n *cluster.Node) (planned func
 }
 
 // renewDrains notes that a command still follows a transfer.
-func (c *Carrier) renewDrains(transfer string) {
+func (c *Coordinator) renewDrains(transfer string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for node, d := range c.drains {
@@ -65,7 +65,7 @@ func (c *Carrier) renewDrains(transfer string) {
 }
 
 // draining returns the ids of the nodes that are being drained.
-func (c *Carrier) draining(snap *cluster.Snapshot) (nodes []string) {
+func (c *Coordinator) draining(snap *cluster.Snapshot) (nodes []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for id, d := range c.drains {

@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
-// The durability test plays random events on the real planner, Carrier, replica stores and volume hosts, with real
+// The durability test plays random events on the real planner, Coordinator, replica stores and volume hosts, with real
 // directories and virtual time. Its parts are in the files durability*_test.go:
 //
 //	ledger     the invariant

@@ -46,7 +46,7 @@ type dataCluster struct {
 	ledger  *ledger
 	history []string
 
-	carrier     *Carrier
+	coordinator *Coordinator
 	calls       sync.WaitGroup
 	clockOffset atomic.Int64 // of the leader, as a time.Duration
 
@@ -118,11 +118,11 @@ func (c dataClient) Expiring(ctx context.Context, node string, needed, adopted [
 func (c *dataCluster) startLeader() {
 	c.resetPlanner()
 	now := func() time.Time { return time.Now().Add(time.Duration(c.clockOffset.Load())) }
-	c.carrier = New(Config{Store: c, Nodes: dataClient{c.client}, IDs: c.ids, Logger: noLog, Now: now})
+	c.coordinator = New(Config{Store: c, Nodes: dataClient{c.client}, IDs: c.ids, Logger: noLog, Now: now})
 }
 
 func (c *dataCluster) stopCalls() {
-	c.carrier.forget(nil)
+	c.coordinator.forget(nil)
 	c.calls.Wait()
 }
 
@@ -130,7 +130,7 @@ func (c *dataCluster) stopCalls() {
 func (c *dataCluster) run(steps int) {
 	for idle := 0; steps > 0 && idle < idleSteps; steps-- {
 		before := c.Snapshot().Index()
-		c.carrier.look(c.ctx, &c.calls)
+		c.coordinator.look(c.ctx, &c.calls)
 		synctest.Wait()
 		c.commit(c.plan(c.ids)...)
 		for _, n := range c.readyNodes() {
@@ -226,7 +226,7 @@ func (c *dataCluster) expire() {
 			c.ledger.noteFullDisk(n.writes())
 		}
 	}
-	if err := c.carrier.expireOnce(c.ctx); err != nil {
+	if err := c.coordinator.expireOnce(c.ctx); err != nil {
 		c.logf("  expiry: %v", err)
 	}
 	synctest.Wait()

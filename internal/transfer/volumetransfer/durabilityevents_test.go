@@ -407,7 +407,7 @@ func (c *dataCluster) otherNode(id string) string {
 
 func (c *dataCluster) moveVolume() {
 	if e, ok := c.pickVolume(volumelist.Current); ok {
-		c.transfer("moves", c.carrier.Move, e.Name, request{From: e.NodeID, Node: c.otherNode(e.NodeID)})
+		c.transfer("moves", c.coordinator.Move, e.Name, request{From: e.NodeID, Node: c.otherNode(e.NodeID)})
 	}
 }
 
@@ -418,26 +418,26 @@ func (c *dataCluster) failOverAndBack() {
 		return
 	}
 	home, standby := c.nodes[e.NodeID], c.otherNode(e.NodeID)
-	if !c.transfer("standby copies", c.carrier.Copy, e.Name, request{From: home.id, Node: standby}) {
+	if !c.transfer("standby copies", c.coordinator.Copy, e.Name, request{From: home.id, Node: standby}) {
 		return
 	}
 	c.run(5)
 	c.writeAll()
 	c.fail(home)
-	if !c.transfer("failovers", c.carrier.Move, e.Name, request{Node: standby, FromCopy: true}) {
+	if !c.transfer("failovers", c.coordinator.Move, e.Name, request{Node: standby, FromCopy: true}) {
 		return
 	}
 	c.run(settleSteps)
 	c.bringBack(home)
 	c.run(5)
-	c.transfer("moves back", c.carrier.Move, e.Name, request{From: standby, Node: home.id})
+	c.transfer("moves back", c.coordinator.Move, e.Name, request{From: standby, Node: home.id})
 }
 
 // returnToOutdated fails over to the source of a move, whose target is lost.
 func (c *dataCluster) returnToOutdated() {
 	if e, ok := c.pickVolume(volumelist.Outdated); ok && e.MovedTo != "" {
 		c.fail(c.nodes[e.MovedTo])
-		c.transfer("returns", c.carrier.Move, e.Name, request{Node: e.NodeID, FromCopy: true})
+		c.transfer("returns", c.coordinator.Move, e.Name, request{Node: e.NodeID, FromCopy: true})
 	}
 }
 

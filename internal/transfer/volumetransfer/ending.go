@@ -63,7 +63,7 @@ func recordCopy(g group, results map[string]volumecopy.Result, now time.Time) []
 	return g.change(func(v *cluster.Volume) {
 		r := results[v.Name]
 		if standbyOn(v, g.To) == nil {
-			v.Copies = append(v.Copies, cluster.SpareCopy{Node: g.To})
+			v.Copies = append(v.Copies, cluster.StandbyCopy{Node: g.To})
 		}
 		standby := standbyOn(v, g.To)
 		standby.From, standby.Taken, standby.Size, standby.Error = g.From, r.Taken, r.Bytes, ""

@@ -21,7 +21,7 @@ const (
 )
 
 // expire runs until ctx ends. Whatever fails is tried again in the next round.
-func (c *Carrier) expire(ctx context.Context) {
+func (c *Coordinator) expire(ctx context.Context) {
 	for retry.Sleep(ctx, expiryInterval) {
 		if len(replicaVolumes(c.cfg.Store.Snapshot())) == 0 {
 			continue
@@ -32,7 +32,7 @@ func (c *Carrier) expire(ctx context.Context) {
 	}
 }
 
-func (c *Carrier) expireOnce(ctx context.Context) error {
+func (c *Coordinator) expireOnce(ctx context.Context) error {
 	snap, err := c.cfg.Store.Read(ctx) // a former leader must delete nothing
 	if err != nil {
 		return err
@@ -52,14 +52,16 @@ func (c *Carrier) expireOnce(ctx context.Context) error {
 	return err
 }
 
-// nodeExpiry is the result of [Carrier.expireOn].
+// nodeExpiry is the result of [Coordinator.expireOn].
 type nodeExpiry struct {
 	unused []replicadata.Unused
 	err    error
 }
 
 // expireOn deletes a node's expired volumes. It returns all that were expiring.
-func (c *Carrier) expireOn(ctx context.Context, snap *cluster.Snapshot, n *cluster.Node) ([]replicadata.Unused, error) {
+func (c *Coordinator) expireOn(
+	ctx context.Context, snap *cluster.Snapshot, n *cluster.Node,
+) ([]replicadata.Unused, error) {
 	var needed, adopted []string
 	var unneeded int
 	for _, v := range n.Volumes() {
@@ -100,7 +102,7 @@ func isUnneeded(snap *cluster.Snapshot, name, node string) bool {
 	return v.OutdatedOn(node) || replicadata.IsLeftBehind(snap, name, node)
 }
 
-func (c *Carrier) deleteExpired(ctx context.Context, node string, v replicadata.Unused) error {
+func (c *Coordinator) deleteExpired(ctx context.Context, node string, v replicadata.Unused) error {
 	snap, err := c.cfg.Store.Read(ctx) // the calls so far may have taken long
 	if err != nil || !isUnneeded(snap, v.Name, node) {
 		return err
@@ -125,7 +127,7 @@ type EarlyExpiry struct {
 }
 
 // EarlyExpiries returns the recent ones of this manager.
-func (c *Carrier) EarlyExpiries() []EarlyExpiry {
+func (c *Coordinator) EarlyExpiries() []EarlyExpiry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.early = slices.DeleteFunc(c.early, func(e EarlyExpiry) bool { return c.cfg.Now().Sub(e.at) > earlyExpiryShown })

@@ -65,7 +65,7 @@ func editable(v *cluster.Volume) *cluster.Volume {
 }
 
 // standbyOn returns the entry of the node's standby copy, nil if there is none. v may be nil.
-func standbyOn(v *cluster.Volume, node string) *cluster.SpareCopy {
+func standbyOn(v *cluster.Volume, node string) *cluster.StandbyCopy {
 	for i := 0; v != nil && i < len(v.Copies); i++ {
 		if v.Copies[i].Node == node {
 			return &v.Copies[i]
@@ -75,7 +75,7 @@ func standbyOn(v *cluster.Volume, node string) *cluster.SpareCopy {
 }
 
 func dropStandby(v *cluster.Volume, node string) {
-	v.Copies = slices.DeleteFunc(v.Copies, func(c cluster.SpareCopy) bool { return c.Node == node })
+	v.Copies = slices.DeleteFunc(v.Copies, func(c cluster.StandbyCopy) bool { return c.Node == node })
 }
 
 func dropOutdated(v *cluster.Volume, node string) {

@@ -18,7 +18,7 @@ import (
 // if they have a user in common, so that they must move together (users.go).
 
 // Move begins to move a volume, and all that is tied to it. It refuses what is bound to fail, before anything stops.
-func (c *Carrier) Move(ctx context.Context, volume string, req api.TransferRequest) (api.TransferPlans, error) {
+func (c *Coordinator) Move(ctx context.Context, volume string, req api.TransferRequest) (api.TransferPlans, error) {
 	return c.request(ctx, req.DryRun, planMove(volume, req))
 }
 
@@ -227,7 +227,7 @@ func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string,
 }
 
 // Cancel gives up the volume's transfer.
-func (c *Carrier) Cancel(ctx context.Context, volume string) (api.Transfer, error) {
+func (c *Coordinator) Cancel(ctx context.Context, volume string) (api.Transfer, error) {
 	var id string
 	_, err := c.cfg.Store.Update(ctx, func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		v := snap.Volume(volume)

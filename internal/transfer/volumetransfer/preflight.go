@@ -25,7 +25,7 @@ import (
 
 // This file has the checks that all requests for a volume transfer (a move, standby copy or failover) share, so that
 // one that is bound to fail is rejected before any replica stops. An accepted transfer is stored in Raft, and the
-// leader's [Carrier] runs it. A user is a replica or job with data in a volume (users.go).
+// leader's [Coordinator] runs it. A user is a replica or job with data in a volume (users.go).
 
 // preflight checks one request against one snapshot, and collects the changes and the response.
 type preflight struct {
@@ -52,7 +52,7 @@ type plannedTransfer struct {
 }
 
 // preflights returns a function that makes the preflights of one request. They share the nodes' responses.
-func (c *Carrier) preflights(ctx context.Context, dry bool) func(*cluster.Snapshot) *preflight {
+func (c *Coordinator) preflights(ctx context.Context, dry bool) func(*cluster.Snapshot) *preflight {
 	type place struct{ node, volume string }
 	type reply struct {
 		info volumecopy.Info
@@ -85,7 +85,7 @@ func (c *Carrier) preflights(ctx context.Context, dry bool) func(*cluster.Snapsh
 }
 
 // request plans, and commits the result unless it is a dry run.
-func (c *Carrier) request(ctx context.Context, dry bool, plan func(*preflight) error) (api.TransferPlans, error) {
+func (c *Coordinator) request(ctx context.Context, dry bool, plan func(*preflight) error) (api.TransferPlans, error) {
 	var p *preflight
 	newPreflight := c.preflights(ctx, dry)
 	build := func(snap *cluster.Snapshot) (*cluster.Txn, error) {

@@ -232,7 +232,7 @@ func TestScheduledCopies(t *testing.T) {
 	inWorld(t, []string{"data", "wal"}, func(w *world) {
 		copies := 0
 		count := func() (n int) { w.do(func() { n, copies = copies, 0 }); return n }
-		entry := func() cluster.SpareCopy { return w.Snapshot().Volume("wal").Copies[0] }
+		entry := func() cluster.StandbyCopy { return w.Snapshot().Volume("wal").Copies[0] }
 		w.do(func() {
 			w.at = func(_ cluster.TransferStep, m moment) error {
 				if m == performed {
@@ -275,7 +275,7 @@ func TestScheduledCopies(t *testing.T) {
 
 func TestACopyThatWouldLackDataReplacesNone(t *testing.T) {
 	inWorld(t, []string{"data"}, func(w *world) {
-		entry := func() cluster.SpareCopy { return w.Snapshot().Volume("data").Copies[0] }
+		entry := func() cluster.StandbyCopy { return w.Snapshot().Volume("data").Copies[0] }
 		w.succeed(w.copy(request{Node: "c", Schedule: new("* * * * *")}))
 		whole := entry().Taken
 		w.do(func() {
@@ -306,7 +306,7 @@ func TestAMissedCopyIsMadeUpFor(t *testing.T) {
 		for when, early := range map[string]time.Duration{"before": time.Minute, "at": time.Millisecond} {
 			t.Run(node+" dies "+when+" the time", func(t *testing.T) {
 				inWorld(t, []string{"data", "wal"}, func(w *world) {
-					entry := func() cluster.SpareCopy { return w.Snapshot().Volume("wal").Copies[0] }
+					entry := func() cluster.StandbyCopy { return w.Snapshot().Volume("wal").Copies[0] }
 					w.succeed(w.copy(request{Node: "c", Schedule: new("@hourly")}))
 					at := nextRenewal(entry())
 					time.Sleep(time.Until(at) - early)

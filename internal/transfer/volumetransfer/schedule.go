@@ -18,7 +18,7 @@ func parseSchedule(expression, zone string) (*jobschedule.Schedule, error) {
 }
 
 // nextRenewal returns when a standby copy is to be renewed, zero for never.
-func nextRenewal(c cluster.SpareCopy) time.Time {
+func nextRenewal(c cluster.StandbyCopy) time.Time {
 	schedule, _ := parseSchedule(c.Schedule, c.Timezone) // requests with invalid schedules are refused
 	if schedule == nil {
 		return time.Time{}
@@ -27,7 +27,7 @@ func nextRenewal(c cluster.SpareCopy) time.Time {
 }
 
 // due reports whether a standby copy is to be renewed. However many times were missed, that is so once.
-func due(c cluster.SpareCopy, now time.Time) bool {
+func due(c cluster.StandbyCopy, now time.Time) bool {
 	at := nextRenewal(c)
 	return !at.IsZero() && !now.Before(at) || c.Schedule != "" && wallclock.FutureDate(c.Tried, now)
 }
@@ -63,7 +63,7 @@ func renewal(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) []cluster.C
 	return nil
 }
 
-func renew(snap *cluster.Snapshot, g group, c cluster.SpareCopy, id string, now time.Time) []cluster.Change {
+func renew(snap *cluster.Snapshot, g group, c cluster.StandbyCopy, id string, now time.Time) []cluster.Change {
 	why := ""
 	for _, v := range g.volumes {
 		if v.OutdatedOn(c.From) {

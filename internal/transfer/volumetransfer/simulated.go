@@ -16,7 +16,7 @@ const (
 )
 
 // Simulated is a moment of a cluster whose nodes are a model: they have what the snapshot says, their volumes take no
-// space, and their calls take fixed times. The decisions are those of a [Carrier].
+// space, and their calls take fixed times. The decisions are those of a [Coordinator].
 type Simulated struct {
 	Snapshot *cluster.Snapshot
 	Now      time.Time
@@ -25,12 +25,12 @@ type Simulated struct {
 	Silent map[string]bool
 }
 
-// Move returns the changes with which [Carrier.Move] begins.
+// Move returns the changes with which [Coordinator.Move] begins.
 func (s Simulated) Move(volume string, req api.TransferRequest) ([]cluster.Change, error) {
 	return s.request(planMove(volume, req))
 }
 
-// Copy returns the changes with which [Carrier.Copy] begins.
+// Copy returns the changes with which [Coordinator.Copy] begins.
 func (s Simulated) Copy(volume string, req api.TransferRequest) ([]cluster.Change, error) {
 	plan, err := planCopy(volume, req)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 // use them, and are then copied together.
 
 // Copy begins to make or renew a standby copy of a volume and all that is tied to it, or ends its schedule.
-func (c *Carrier) Copy(ctx context.Context, volume string, req api.TransferRequest) (api.TransferPlans, error) {
+func (c *Coordinator) Copy(ctx context.Context, volume string, req api.TransferRequest) (api.TransferPlans, error) {
 	plan, err := planCopy(volume, req)
 	if err != nil {
 		return api.TransferPlans{}, err
@@ -100,7 +100,7 @@ func (p *preflight) planStandbyCopy(volume, to string, req api.TransferRequest) 
 	for _, name := range c.volumes {
 		v := p.edit(name)
 		if standbyOn(v, to) == nil {
-			v.Copies = append(v.Copies, cluster.SpareCopy{Node: to})
+			v.Copies = append(v.Copies, cluster.StandbyCopy{Node: to})
 		}
 		v.Transfer.Replace = req.Force
 		standby := standbyOn(v, to)

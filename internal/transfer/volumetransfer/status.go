@@ -24,7 +24,7 @@ const (
 )
 
 // Status returns the state of a transfer that is going on, or is among the last ones of its volume.
-func (c *Carrier) Status(ctx context.Context, id string) (api.Transfer, error) {
+func (c *Coordinator) Status(ctx context.Context, id string) (api.Transfer, error) {
 	snap, err := c.cfg.Store.Read(ctx)
 	if err != nil {
 		return api.Transfer{}, err

@@ -24,7 +24,7 @@ const (
 	maxCopies = 4
 )
 
-// Store is the part of the replicated store that a Carrier uses.
+// Store is the part of the replicated store that a Coordinator uses.
 type Store interface {
 	Snapshot() *cluster.Snapshot
 	Read(ctx context.Context) (*cluster.Snapshot, error)
@@ -32,7 +32,7 @@ type Store interface {
 	Propose(ctx context.Context, txn *cluster.Txn) (uint64, error)
 }
 
-// Config has what a Carrier needs.
+// Config has what a Coordinator needs.
 type Config struct {
 	Store  Store
 	Nodes  Nodes
@@ -43,8 +43,8 @@ type Config struct {
 	Measured func(*cluster.Snapshot) *cluster.Snapshot
 }
 
-// Carrier handles requests for transfers, and carries them out while Run runs. It may be used concurrently.
-type Carrier struct {
+// Coordinator handles requests for transfers, and carries them out while Run runs. It may be used concurrently.
+type Coordinator struct {
 	cfg    Config
 	wake   pacing.Signal
 	copies chan struct{} // has an element for each transfer that makes its first copy
@@ -69,16 +69,16 @@ type work struct {
 	stop context.CancelFunc
 }
 
-// New returns a Carrier.
-func New(cfg Config) *Carrier {
-	return &Carrier{
+// New returns a Coordinator.
+func New(cfg Config) *Coordinator {
+	return &Coordinator{
 		cfg: cfg, wake: pacing.NewSignal(), copies: make(chan struct{}, maxCopies), work: map[workKey]*work{},
 		drains: map[string]drain{},
 	}
 }
 
 // Run carries out transfers until ctx ends. Only the leader runs it.
-func (c *Carrier) Run(ctx context.Context) error {
+func (c *Coordinator) Run(ctx context.Context) error {
 	var calls sync.WaitGroup
 	defer func() {
 		c.forget(nil)
@@ -99,7 +99,7 @@ func (c *Carrier) Run(ctx context.Context) error {
 }
 
 // look commits the first change that is due, and starts and ends calls. It returns the time until the next look.
-func (c *Carrier) look(ctx context.Context, calls *sync.WaitGroup) time.Duration {
+func (c *Coordinator) look(ctx context.Context, calls *sync.WaitGroup) time.Duration {
 	snap, now := c.cfg.Store.Snapshot(), c.cfg.Now()
 	if snap.Len(cluster.KindVolume) == 0 {
 		return pacing.UntilBeat(idleLook)
@@ -158,7 +158,7 @@ func upkeep(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) []cluster.Ch
 }
 
 // workOn returns the work on a step, and what is known about it now.
-func (c *Carrier) workOn(key workKey, now time.Time) (*work, attempt) {
+func (c *Coordinator) workOn(key workKey, now time.Time) (*work, attempt) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.work[key] == nil {
@@ -168,7 +168,7 @@ func (c *Carrier) workOn(key workKey, now time.Time) (*work, attempt) {
 }
 
 // forget ends the work on all steps but the current ones.
-func (c *Carrier) forget(current map[workKey]bool) {
+func (c *Coordinator) forget(current map[workKey]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for key, w := range c.work {
@@ -182,14 +182,14 @@ func (c *Carrier) forget(current map[workKey]bool) {
 }
 
 // updateAttempt changes what is known about a step.
-func (c *Carrier) updateAttempt(w *work, change func(*attempt)) {
+func (c *Coordinator) updateAttempt(w *work, change func(*attempt)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change(&w.attempt)
 }
 
 // repeat makes a step's calls until they succeed or ctx ends. A refusal ends them too, unless insist is set.
-func (c *Carrier) repeat(ctx context.Context, w *work, insist bool, call func(context.Context, *work) error) {
+func (c *Coordinator) repeat(ctx context.Context, w *work, insist bool, call func(context.Context, *work) error) {
 	pauses := retry.Pauses{Min: 100 * time.Millisecond, Max: 2 * time.Second}
 	for {
 		err := call(ctx, w)
@@ -218,7 +218,7 @@ func (c *Carrier) repeat(ctx context.Context, w *work, insist bool, call func(co
 	}
 }
 
-func (c *Carrier) logEnds(before *cluster.Snapshot, changes []cluster.Change) {
+func (c *Coordinator) logEnds(before *cluster.Snapshot, changes []cluster.Change) {
 	for _, change := range changes {
 		v := change.Object.(*cluster.Volume)
 		if v.Transfer != nil || before.Volume(v.Name).Transfer == nil {

@@ -24,8 +24,8 @@ import (
 
 const tick = 50 * time.Millisecond
 
-// world is a cluster of the nodes a, b and c on virtual time, with the real planner and a real Carrier. A volume is a
-// counter, which each running replica raises.
+// world is a cluster of the nodes a, b and c on virtual time, with the real planner and a real Coordinator. A volume is
+// a counter, which each running replica raises.
 type world struct {
 	t   *testing.T
 	ids cluster.IDs
@@ -42,7 +42,7 @@ type world struct {
 	unwritten bool
 	// jobsEnd lets running jobs complete. deaf keeps tasks from stopping.
 	jobsEnd, deaf bool
-	carrier       *Carrier
+	coordinator   *Coordinator
 	depose        context.CancelFunc
 	// at is called with the lock at each moment of a step. If it returns an error, the commit or call fails.
 	at func(cluster.TransferStep, moment) error
@@ -57,7 +57,7 @@ const (
 	left                    // the end of the step was committed
 )
 
-// lockedIDs may be used by the planner and the carrier at once.
+// lockedIDs may be used by the planner and the coordinator at once.
 type lockedIDs struct {
 	sync.Mutex
 	cluster.IDs
@@ -106,12 +106,12 @@ func inWorld(t *testing.T, volumes []string, test func(*world)) {
 	})
 }
 
-// lead runs one carrier after the other, as elections would.
+// lead runs one coordinator after the other, as elections would.
 func (w *world) lead(ctx context.Context) {
 	for ; ctx.Err() == nil; time.Sleep(1500 * time.Millisecond) {
 		term, depose := context.WithCancel(ctx)
 		c := New(Config{Store: w, Nodes: w, IDs: w.ids, Logger: slog.New(slog.DiscardHandler), Now: time.Now})
-		w.do(func() { w.carrier, w.depose = c, depose })
+		w.do(func() { w.coordinator, w.depose = c, depose })
 		_ = c.Run(term)
 	}
 }
@@ -122,8 +122,8 @@ func (w *world) do(fn func()) {
 	fn()
 }
 
-func (w *world) leader() (c *Carrier) {
-	w.do(func() { c = w.carrier })
+func (w *world) leader() (c *Coordinator) {
+	w.do(func() { c = w.coordinator })
 	return c
 }
 

@@ -108,7 +108,9 @@ func Adopt(snap *cluster.Snapshot, n *cluster.Node, h protocol.VolumeHistory, no
 	rest := slices.DeleteFunc(former.Volumes(), func(v cluster.NodeVolume) bool { return a.has(v.Name) })
 	patch := cluster.NodePatch{Description: new(cluster.WithVolumes(former.Description, rest))}
 	if former.Status.State == swarm.NodeStateUnknown { // after a recovery, its replicas would wait for its return
-		patch.Status = &swarm.NodeStatus{State: swarm.NodeStateDown, Message: cluster.NodeLeftMessage, Addr: former.Status.Addr}
+		patch.Status = &swarm.NodeStatus{
+			State: swarm.NodeStateDown, Message: cluster.NodeLeftMessage, Addr: former.Status.Addr,
+		}
 	}
 	return append(a.changes(), cluster.PatchNode(former.ID, patch))
 }

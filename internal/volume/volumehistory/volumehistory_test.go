@@ -141,8 +141,9 @@ func TestAMachineThatJoinsAgainKeepsItsStandbyCopies(t *testing.T) {
 	c, state := &cluster.Cluster{}, cluster.NewState()
 	c.ID = "cluster"
 	state.Restore(c)
-	state.Restore(&cluster.Volume{Name: "db", Copies: []cluster.SpareCopy{{From: "a", Node: "b"}, {From: "c", Node: "d"}}})
-	state.Restore(&cluster.Volume{Name: "web", Copies: []cluster.SpareCopy{{From: "b", Node: "a"}}})
+	copies := []cluster.StandbyCopy{{From: "a", Node: "b"}, {From: "c", Node: "d"}}
+	state.Restore(&cluster.Volume{Name: "db", Copies: copies})
+	state.Restore(&cluster.Volume{Name: "web", Copies: []cluster.StandbyCopy{{From: "b", Node: "a"}}})
 	h := protocol.VolumeHistory{ClusterID: c.ID, Nodes: proofs("a"), Hostname: "vm1"}
 	changes := Adopt(state.Snapshot(), node("new", "vm1", swarm.NodeStateReady, "db"), h, now)
 	if _, err := state.Apply(&cluster.Txn{Time: now, Changes: changes}, 1); err != nil {

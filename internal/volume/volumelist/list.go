@@ -208,9 +208,9 @@ func entriesOf(snap *cluster.Snapshot, name string, nodes []string, now time.Tim
 		entries = append(entries, e)
 	}
 	copies := v.Copies
-	toTarget := func(c cluster.SpareCopy) bool { return c.Node == t.To }
+	toTarget := func(c cluster.StandbyCopy) bool { return c.Node == t.To }
 	if t.Kind == cluster.TransferCopy && !slices.ContainsFunc(copies, toTarget) {
-		copies = append(slices.Clip(copies), cluster.SpareCopy{Node: t.To, From: t.From})
+		copies = append(slices.Clip(copies), cluster.StandbyCopy{Node: t.To, From: t.From})
 	}
 	for _, c := range copies {
 		e := newEntry(snap, name, c.Node)
@@ -253,7 +253,7 @@ func newEntry(snap *cluster.Snapshot, name, node string) Entry {
 	return e
 }
 
-func copyOf(snap *cluster.Snapshot, c cluster.SpareCopy, now time.Time, renewing bool) *Copy {
+func copyOf(snap *cluster.Snapshot, c cluster.StandbyCopy, now time.Time, renewing bool) *Copy {
 	out := &Copy{From: snap.NodeName(c.From), Taken: c.Taken, Schedule: c.Schedule, Error: c.Error}
 	schedule, _ := jobschedule.Parse(map[string]string{ // it was checked when it was stored
 		cluster.LabelSchedule: c.Schedule, cluster.LabelScheduleTimezone: c.Timezone,

@@ -347,7 +347,7 @@ func without(snap *cluster.Snapshot, v cluster.Volume, e Entry) cluster.Volume {
 	v.Outdated, v.Copies = slices.Clone(v.Outdated), slices.Clone(v.Copies)
 	switch {
 	case e.State == Standby:
-		v.Copies = slices.DeleteFunc(v.Copies, func(c cluster.SpareCopy) bool { return c.Node == e.NodeID })
+		v.Copies = slices.DeleteFunc(v.Copies, func(c cluster.StandbyCopy) bool { return c.Node == e.NodeID })
 		if e.Doubt == NodeDown {
 			v.Leftovers = append(slices.Clip(v.Leftovers), cluster.VolumeLeftover{Node: e.NodeID, Copy: true})
 		}

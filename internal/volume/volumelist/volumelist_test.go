@@ -66,14 +66,14 @@ func ended(service, source, nodeID string) *cluster.Task {
 }
 
 // moved returns the volume db, which has moved from node a to node b.
-func moved(copies ...cluster.SpareCopy) *cluster.Volume {
+func moved(copies ...cluster.StandbyCopy) *cluster.Volume {
 	return &cluster.Volume{
 		Name: "db", Outdated: []cluster.OutdatedVolume{{Node: "A", MovedTo: "B", Since: now.Add(-3 * time.Hour)}},
 		Copies: copies,
 	}
 }
 
-var standby = cluster.SpareCopy{Node: "C", From: "B", Taken: now.Add(-2 * time.Hour), Size: 1024, Schedule: "@daily"}
+var standby = cluster.StandbyCopy{Node: "C", From: "B", Taken: now.Add(-2 * time.Hour), Size: 1024, Schedule: "@daily"}
 
 func stateOf(objects []cluster.Object) *cluster.State {
 	s := cluster.NewState()
@@ -277,7 +277,7 @@ func TestRemove(t *testing.T) {
 			objects: objects{up("a", "db"), up("b", "db"), withLeftover}, req: outdated, current: "B", marks: 1,
 		},
 		"a standby copy beside current data": {
-			objects: objects{up("b", "db"), up("c", "db"), &cluster.Volume{Name: "db", Copies: []cluster.SpareCopy{standby}}},
+			objects: objects{up("b", "db"), up("c", "db"), &cluster.Volume{Name: "db", Copies: []cluster.StandbyCopy{standby}}},
 			req:     RemoveRequest{Standby: true}, current: "B C",
 		},
 		"back to the old data, beside other data": {
@@ -356,7 +356,7 @@ func TestWhatFollowsFromARemoval(t *testing.T) {
 		notRenewed = "The standby copy on c stays, and is not renewed; --spare removes it."
 	)
 	on := func(node string) RemoveRequest { return RemoveRequest{Nodes: []string{node}, Force: true} }
-	fromA, onB := cluster.SpareCopy{Node: "C", From: "A"}, cluster.SpareCopy{Node: "B", From: "C"}
+	fromA, onB := cluster.StandbyCopy{Node: "C", From: "A"}, cluster.StandbyCopy{Node: "B", From: "C"}
 	for name, c := range map[string]struct {
 		objects objects
 		req     RemoveRequest

@@ -162,7 +162,7 @@ func (ix *Index) backupFirst(snap *cluster.Snapshot, s *cluster.Service, p Place
 
 // failoverCommand returns the command that fails over to the newest standby copy of a volume, "" if there is none.
 func failoverCommand(snap *cluster.Snapshot, p Place) string {
-	var newest cluster.SpareCopy
+	var newest cluster.StandbyCopy
 	if v := snap.Volume(p.Volume); v != nil {
 		for _, c := range v.Copies {
 			if v.Follow(c.From) != p.Node {

@@ -115,7 +115,8 @@ func NewTracker(e Engine, changed func()) *Tracker {
 		return nil
 	}
 	return &Tracker{
-		engine: e, changed: changed, listing: make(chan struct{}, 1), listDue: pacing.NewSignal(), sizesDue: pacing.NewSignal(),
+		engine: e, changed: changed, listing: make(chan struct{}, 1),
+		listDue: pacing.NewSignal(), sizesDue: pacing.NewSignal(),
 		background: newMeter(), onCall: newMeter(), disks: newMeter(), volumes: map[string]*entry{},
 	}
 }

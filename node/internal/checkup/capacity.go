@@ -45,13 +45,13 @@ func FailoverCapacity(snap *cluster.Snapshot, now time.Time) []problems.Finding 
 		}
 		advice := "1. See why: 'miniswarm simulate --from-cluster --fail " + problems.Reference(snap, n) + "'. " + makeRoom
 		if len(warnings) == maxLosses-1 {
-			warnings = append(warnings, problems.Bad(check, advice, "%s%s", text, last))
+			warnings = append(warnings, problems.Warn(check, advice, "%s%s", text, last))
 			break
 		}
-		warnings = append(warnings, problems.Bad(check, advice, "%s", text))
+		warnings = append(warnings, problems.Warn(check, advice, "%s", text))
 	}
 	if len(warnings)+len(notes) == 0 {
-		return []problems.Finding{problems.Good(check, "the replicas of any one node would fit on the others")}
+		return []problems.Finding{problems.Pass(check, "the replicas of any one node would fit on the others")}
 	}
 	return append(warnings, notes...)
 }

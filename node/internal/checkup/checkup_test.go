@@ -221,7 +221,7 @@ func TestPeersAreNamed(t *testing.T) {
 	const id1, id2 = "node000000000000000000001", "node000000000000000000002"
 	snap := snapshot(t, now, cluster.CreateOf(newNode(id1, "vm1", "", "")), cluster.CreateOf(newNode(id2, "", "", "")))
 	const says = "do not answer: " + id1 + ", " + id2
-	fs := []problems.Finding{problems.Bad(checkPeers, "", says), problems.Bad("session", "", says)}
+	fs := []problems.Finding{problems.Warn(checkPeers, "", says), problems.Warn("session", "", says)}
 	NamePeers(snap, fs)
 	if fs[0].Says != "do not answer: vm1, "+id2 || fs[1].Says != says {
 		t.Errorf("%+v", fs)

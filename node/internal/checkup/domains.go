@@ -33,24 +33,24 @@ func Domains(snap *cluster.Snapshot, now time.Time) (found []problems.Finding) {
 		case d.State == api.DomainPending && d.Says == "":
 			found = append(found, problems.Note(check, "the certificate for %s is being ordered", d.Name))
 		case d.State == api.DomainPending: // only the leader's own check has failed, which is no reason for an alert
-			found = append(found, problems.Bad(check, d.Cure, "%s has no certificate yet: %s", d.Name, d.Says))
+			found = append(found, problems.Warn(check, d.Cure, "%s has no certificate yet: %s", d.Name, d.Says))
 		case d.State == api.DomainAtRisk:
-			found = append(found, problems.Bad(check, d.Cure,
+			found = append(found, problems.Warn(check, d.Cure,
 				"the certificate for %s expires on %s and has not been renewed: %s",
 				d.Name, expires, d.Says).About(subject).At(d.ServiceID))
 		case d.State == api.DomainExpired:
-			found = append(found, problems.Broken(check, d.Cure, "the certificate for %s expired on %s: %s",
+			found = append(found, problems.Fail(check, d.Cure, "the certificate for %s expired on %s: %s",
 				d.Name, expires,
 				d.Says).About(subject).At(d.ServiceID))
 		case certificates.LacksEmail(d): // a proxy in front may have the certificate
-			found = append(found, problems.Bad(check, d.Cure, "%s has no certificate: %s", d.Name, d.Says))
+			found = append(found, problems.Warn(check, d.Cure, "%s has no certificate: %s", d.Name, d.Says))
 		default:
-			found = append(found, problems.Broken(check, d.Cure, "%s has no certificate: %s", d.Name, d.Says).
+			found = append(found, problems.Fail(check, d.Cure, "%s has no certificate: %s", d.Name, d.Says).
 				About(subject).At(d.ServiceID))
 		}
 	}
 	if valid > 0 {
-		found = append(found, problems.Good(check, "%s with a valid certificate", humanize.Count(valid, "name")))
+		found = append(found, problems.Pass(check, "%s with a valid certificate", humanize.Count(valid, "name")))
 	}
 	return found
 }
@@ -76,7 +76,7 @@ func NodesToAskForPorts(snap *cluster.Snapshot, svc *cluster.Service) []string {
 // texts has their messages.
 func WrongPorts(name string, texts []string) (found []problems.Finding) {
 	for _, text := range slices.Compact(slices.Sorted(slices.Values(texts))) {
-		found = append(found, problems.Bad("domains",
+		found = append(found, problems.Warn("domains",
 			fmt.Sprintf("'miniswarm service update --domain-add NAME:PORT %s' changes the port of a domain.", name),
 			"service %s: %s", name, text))
 	}
@@ -106,7 +106,7 @@ func FailingDomains(
 		case !known:
 			unknown = append(unknown, "requests/"+name)
 		case share >= 0.5:
-			found = append(found, problems.Broken("domains",
+			found = append(found, problems.Fail("domains",
 				fmt.Sprintf("'miniswarm service logs %s' or 'miniswarm service ps %[1]s' may show why.", name),
 				"service %s: %.0f%% of the requests for its domains have failed in the last %v", name, 100*share,
 				span.Round(10*time.Second)).About("requests/"+name).At(svc.ID))

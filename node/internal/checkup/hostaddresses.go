@@ -23,7 +23,7 @@ func hostAddresses(ports []plan.PortKey, own []netip.Addr) (out []problems.Findi
 		}
 	}
 	if len(open) > 0 {
-		out = append(out, problems.Good(check, "open on their address only: %s", firstPorts(open)))
+		out = append(out, problems.Pass(check, "open on their address only: %s", firstPorts(open)))
 	}
 	if len(closed) > 0 {
 		out = append(out,

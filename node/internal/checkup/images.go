@@ -27,12 +27,12 @@ const (
 func Images(snap *cluster.Snapshot, now time.Time) (found []problems.Finding) {
 	list := storedimages.List(snap)
 	var lost, few []string
-	reportLost := problems.Bad
+	reportLost := problems.Warn
 	for _, img := range list {
 		switch title := storedimages.Title(snap.Image(img.ID)); {
 		case len(img.Holders) == 0:
 			if lost = append(lost, title); len(img.Services) > 0 {
-				reportLost = problems.Broken
+				reportLost = problems.Fail
 			}
 		case len(img.Holders) < img.Managers:
 			few = append(few, title)
@@ -44,13 +44,13 @@ func Images(snap *cluster.Snapshot, now time.Time) (found []problems.Finding) {
 			"no manager has a complete copy of %s; only nodes that have run it can start it", someImages(lost)))
 	}
 	if len(few) > 0 {
-		found = append(found, problems.Bad(imagesCheck,
+		found = append(found, problems.Warn(imagesCheck,
 			"Managers fetch missing images automatically. If this persists, "+
 				"check that all of them are running and have free disk space.",
 			"not every manager has a copy of %s", someImages(few)))
 	}
 	if len(list) > 0 && len(found) == 0 {
-		found = append(found, problems.Good(imagesCheck, "every manager has %s (%s)",
+		found = append(found, problems.Pass(imagesCheck, "every manager has %s (%s)",
 			humanize.Count(len(list), "image"), units.BytesSize(float64(storedimages.Size(snap)))))
 	}
 	if unused := storedimages.Unused(snap, now); len(unused) > 0 {

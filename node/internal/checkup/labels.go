@@ -13,7 +13,7 @@ func Labels(snap *cluster.Snapshot) []problems.Finding {
 	var found []problems.Finding
 	check := func(owner string, scope settings.Scope, labels map[string]string) {
 		for _, warning := range settings.Warnings(scope, labels) {
-			found = append(found, problems.Bad("labels", "Correct or remove the label.", "%s: %s", owner, warning))
+			found = append(found, problems.Warn("labels", "Correct or remove the label.", "%s: %s", owner, warning))
 		}
 	}
 	if c := snap.Cluster(); c != nil {

@@ -33,6 +33,6 @@ func limit(all []problems.Finding) []problems.Finding {
 	}
 	rest := len(all) - maxServices
 	return append(all[:maxServices:maxServices],
-		problems.Bad(all[0].Check, "See 'miniswarm service ls'.", "and %s, not listed here",
+		problems.Warn(all[0].Check, "See 'miniswarm service ls'.", "and %s, not listed here",
 			humanize.Count(rest, "more service")))
 }

@@ -20,7 +20,7 @@ const saturationPeriod = time.Minute
 func Load(h *usage.History, snap *cluster.Snapshot, now time.Time) (found []problems.Finding) {
 	if p, full := h.FullNodes(snap, now, saturationPeriod); full {
 		f := problems.Shortage(p)
-		found = append(found, problems.Bad(f.Check, f.Cure, "%s (for at least a minute)", f.Says).About(f.Subject))
+		found = append(found, problems.Warn(f.Check, f.Cure, "%s (for at least a minute)", f.Says).About(f.Subject))
 	}
 	lasting := len(found) > 0
 	for _, p := range h.Problems(snap, now) {
@@ -59,13 +59,13 @@ func Autoscaling(
 		case !ok:
 		case d.Hindered():
 			hint := strings.ReplaceAll(autoscaleHints[d.Code], "SERVICE", s.Spec.Name)
-			hindered = append(hindered, problems.Bad(check, hint, "%s %s", s.Spec.Name, d))
+			hindered = append(hindered, problems.Warn(check, hint, "%s %s", s.Spec.Name, d))
 		case len(others) == maxServices:
 		case d.Code == autoscale.NoSamples:
 			others = append(others, problems.Note(check, "%s %s; nodes with an older miniswarm report no metrics",
 				s.Spec.Name, d))
 		default:
-			others = append(others, problems.Good(check, "%s %s", s.Spec.Name, d))
+			others = append(others, problems.Pass(check, "%s %s", s.Spec.Name, d))
 		}
 	}
 	return append(limit(hindered), others...)

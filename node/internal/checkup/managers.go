@@ -24,7 +24,7 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []problems.Finding {
 	voters, responsive := 0, 0
 	for _, m := range st.Members {
 		if m.Learner {
-			out = append(out, problems.Bad(check,
+			out = append(out, problems.Warn(check,
 				"Wait. If this does not change within minutes, read the log on that manager ("+DaemonLog+").",
 				"manager %s is still copying the cluster's data", m.Addr))
 			continue
@@ -46,22 +46,22 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []problems.Finding {
 		responsive, voters, majority, toSpare)
 	switch nodes := snap.Len(cluster.KindNode); {
 	case voters == 1 && nodes >= nodesForThree:
-		out = append(out, problems.Bad(check, "Promote two workers: 'miniswarm node promote NODE NODE'.",
+		out = append(out, problems.Warn(check, "Promote two workers: 'miniswarm node promote NODE NODE'.",
 			"%d nodes have only one manager: while it is down, the cluster cannot be changed", nodes))
 	case voters == 1:
-		out = append(out, problems.Good(check, "one manager: while it is down, the cluster cannot be changed. "+
+		out = append(out, problems.Pass(check, "one manager: while it is down, the cluster cannot be changed. "+
 			"'miniswarm token manager' shows how to add two more"))
 	case responsive < voters && spare <= 0:
-		out = append(out, problems.Broken(check, "Bring the missing managers back first. "+
+		out = append(out, problems.Fail(check, "Bring the missing managers back first. "+
 			"If one more fails, the cluster cannot be changed.", "%s", says))
 	case voters%2 == 0:
-		out = append(out, problems.Bad(check,
+		out = append(out, problems.Warn(check,
 			"Run 'miniswarm node promote' for a worker, or 'miniswarm node demote' for a manager: "+
 				fmt.Sprintf("use an odd number of managers, as %d tolerate no more failures than %d.",
 					voters, voters-1),
 			"%s", says))
 	default:
-		out = append(out, problems.Good(check, "%s", says))
+		out = append(out, problems.Pass(check, "%s", says))
 	}
 	return out
 }
@@ -77,7 +77,7 @@ func ExternalCAs(probes []identity.Probe, snap *cluster.Snapshot, members []prot
 	for _, p := range probes {
 		if p.Err == nil {
 			responding++
-			out = append(out, problems.Good(check, "%s answers", p.URL))
+			out = append(out, problems.Pass(check, "%s answers", p.URL))
 		}
 	}
 	consequence := "another external CA still signs certificates"
@@ -91,10 +91,10 @@ func ExternalCAs(probes []identity.Probe, snap *cluster.Snapshot, members []prot
 		switch {
 		case p.Err == nil:
 		case responding > 0:
-			out = append(out, problems.Bad(check, advice, "external CA %s is not responding: %v; %s",
+			out = append(out, problems.Warn(check, advice, "external CA %s is not responding: %v; %s",
 				p.URL, p.Err, consequence))
 		default:
-			out = append(out, problems.Broken(check, advice, "external CA %s is not responding: %v; %s",
+			out = append(out, problems.Fail(check, advice, "external CA %s is not responding: %v; %s",
 				p.URL, p.Err, consequence))
 		}
 	}

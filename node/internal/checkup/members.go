@@ -44,7 +44,7 @@ func ReplicatedStores(snap *cluster.Snapshot) (found []problems.Finding) {
 				names = append(names, s.Spec.Name)
 			}
 			if advice := howToSeparate(snap, together, available, byNode); advice != "" {
-				found = append(found, problems.Bad("replicated stores", advice,
+				found = append(found, problems.Warn("replicated stores", advice,
 					"%d of the %d members of a replicated store run on %s (%s); if that node fails, the store loses "+
 						"its majority%s", len(together), len(store), snap.NodeName(node), strings.Join(names, ", "),
 					members.DetectionNote(together[0])))

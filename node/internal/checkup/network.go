@@ -39,11 +39,11 @@ const checkDataPlane = "data plane"
 // NoDataPlane reports why a node has no routing mesh and no overlay networks: a flag, or another daemon.
 func NoDataPlane(byFlag bool) []problems.Finding {
 	if byFlag {
-		return []problems.Finding{problems.Good(checkDataPlane,
+		return []problems.Finding{problems.Pass(checkDataPlane,
 			"disabled by --no-data-plane (MINISWARM_NO_DATA_PLANE in /etc/default/miniswarm): "+
 				"this node serves no published ports and no overlay networks")}
 	}
-	return []problems.Finding{problems.Bad(checkDataPlane,
+	return []problems.Finding{problems.Warn(checkDataPlane,
 		"If that is not intended, stop the other daemon and restart this one.", "%v", ingress.ErrTaken)}
 }
 
@@ -60,9 +60,9 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []proble
 	case errors.Is(errors.Join(err, routing.Err), engineclient.ErrUnavailable): // the engine's own check has the hint
 		f = problems.Note(checkDataPlane, "not checked, because the engine is not responding")
 	case tooManyPorts:
-		f = problems.Broken(checkDataPlane, "Publish fewer ports, or "+openfiles.Hint+".", "%v", err)
+		f = problems.Fail(checkDataPlane, "Publish fewer ports, or "+openfiles.Hint+".", "%v", err)
 	case err != nil && !ingress.Waiting(err) && ingress.RoutesApplied(err):
-		f = problems.Broken(checkDataPlane,
+		f = problems.Fail(checkDataPlane,
 			"Stop the program that is using the port, or publish another port. "+
 				"This node then opens the port automatically.",
 			"%v; this node's other ports and its networks work", err)
@@ -70,27 +70,27 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []proble
 		f = timedcheck.TimedOut(checkDataPlane, "the data plane check timed out%s: %v",
 			timedcheck.Load(), cmp.Or(err, routing.Err))
 	case err != nil && !ingress.Waiting(err):
-		f = problems.Broken(checkDataPlane, dataPlaneHint(err),
+		f = problems.Fail(checkDataPlane, dataPlaneHint(err),
 			"cannot check or repair this node's published ports and overlay networks: %v", err)
 	case routing.Err != nil:
-		f = problems.Broken(checkDataPlane, dataPlaneHint(routing.Err),
+		f = problems.Fail(checkDataPlane, dataPlaneHint(routing.Err),
 			"cannot set up container networking on this node: %v", routing.Err)
 	case !routing.Applied && routing.Known && routing.Working > 0:
 		f = timedcheck.TimedOut(checkDataPlane, "this node has been setting up its networks for %s%s",
 			routing.Working.Round(time.Second), timedcheck.Load())
 	case !routing.Applied:
-		f = problems.Broken(checkDataPlane,
+		f = problems.Fail(checkDataPlane,
 			"Wait until this node reaches the leader, then run 'miniswarm doctor' again.",
 			"this node has not updated its published ports and overlay networks yet")
 	case stats.Repairs > before.Repairs:
-		f = problems.Bad(checkDataPlane, others,
+		f = problems.Warn(checkDataPlane, others,
 			"another program had changed networking rules; they were repaired just now: %s", stats.Repaired)
 	case before.Repairs > 0 && time.Since(before.RepairedAt) < repairRemembered:
-		f = problems.Bad(checkDataPlane, others,
+		f = problems.Warn(checkDataPlane, others,
 			"another program changed networking rules; they were repaired %s ago (%s since the daemon started): %s",
 			time.Since(stats.RepairedAt).Round(time.Second), humanize.Count(int(stats.Repairs), "repair"), stats.Repaired)
 	default:
-		f = problems.Good(checkDataPlane, "networking is up to date: %s, %s, %s",
+		f = problems.Pass(checkDataPlane, "networking is up to date: %s, %s, %s",
 			humanize.Count(stats.Ports, "published port"), humanize.Count(stats.Backends, "replica"),
 			humanize.Count(stats.Networks, "network"))
 	}
@@ -107,7 +107,7 @@ func engineRules(ctx context.Context, mesh *ingress.Mesh) []problems.Finding {
 		return nil
 	}
 	host, _ := os.Hostname()
-	return []problems.Finding{problems.Broken("firewall",
+	return []problems.Finding{problems.Fail("firewall",
 		"Restart Docker on "+host+": 'systemctl restart docker'. Without live-restore, its containers restart too. "+
 			"docs/host-network.md says how to reload a firewall without this.",
 		"Docker's firewall rules were deleted, for example by a firewall reload: "+
@@ -119,12 +119,12 @@ func engineRules(ctx context.Context, mesh *ingress.Mesh) []problems.Finding {
 func unknownSenders(senders []netip.Addr, err error) []problems.Finding {
 	switch {
 	case err != nil:
-		return []problems.Finding{problems.Bad(checkPeers, "Run 'miniswarm doctor' again.",
+		return []problems.Finding{problems.Warn(checkPeers, "Run 'miniswarm doctor' again.",
 			"could not check whether this node drops overlay packets: %v", err)}
 	case len(senders) == 0:
 		return nil
 	}
-	return []problems.Finding{problems.Bad(checkPeers,
+	return []problems.Finding{problems.Warn(checkPeers,
 		"If a router applies source NAT between nodes, disable it for the data path port. If a node has just joined "+
 			"or moved, make sure that this node can reach the leader. Other machines need no action.",
 		"this node drops overlay packets from %s: not a known node's data path address",
@@ -154,7 +154,7 @@ func peers(ctx context.Context, mesh *ingress.Mesh, stats ingress.Stats) []probl
 	addrs := slices.Collect(maps.Values(stats.Gateways))
 	responded, err := mesh.RespondingInTunnel(ctx, addrs)
 	if err != nil {
-		return []problems.Finding{problems.Bad(checkPeers,
+		return []problems.Finding{problems.Warn(checkPeers,
 			"If permission was denied, run the daemon as root. Otherwise run 'miniswarm doctor' again.",
 			"could not check whether the other nodes are reachable: %v", err)}
 	}
@@ -166,7 +166,7 @@ func peers(ctx context.Context, mesh *ingress.Mesh, stats ingress.Stats) []probl
 	}
 	if len(silent) > 0 {
 		slices.Sort(silent)
-		return []problems.Finding{problems.Bad(checkPeers,
+		return []problems.Finding{problems.Warn(checkPeers,
 			"1. Start the listed machines, or run 'miniswarm start' on them. 2. Open the data path port between all "+
 				"nodes, also in your provider's firewall (by default 4789/udp, and 4790/udp for WireGuard). "+
 				"3. Disable source NAT for these packets: nodes accept them only from each other's addresses.",
@@ -174,7 +174,7 @@ func peers(ctx context.Context, mesh *ingress.Mesh, stats ingress.Stats) []probl
 			strings.Join(silent, ", "))}
 	}
 	tunneled := stats.Peers[ingress.WayWireGuard]
-	return []problems.Finding{problems.Good(checkPeers, "%s", allRespond(max(len(addrs)-tunneled, 0), tunneled))}
+	return []problems.Finding{problems.Pass(checkPeers, "%s", allRespond(max(len(addrs)-tunneled, 0), tunneled))}
 }
 
 // allRespond returns the message that all other nodes are reachable, with counts for VXLAN and WireGuard paths.
@@ -218,7 +218,7 @@ func firewalls(blocked []ingress.Blocked, err error) (out []problems.Finding) {
 		if strings.Contains(b.Traffic, " from ") {
 			hint += " If untrusted hosts can reach this machine, limit the rule to the nodes' addresses."
 		}
-		out = append(out, problems.Bad(check, hint, "%s blocks %s", b.Firewall, b.Traffic))
+		out = append(out, problems.Warn(check, hint, "%s blocks %s", b.Firewall, b.Traffic))
 	}
 	switch {
 	case err != nil: // rules that use an ipset cannot be copied, and that is no fault of theirs
@@ -226,7 +226,7 @@ func firewalls(blocked []ingress.Blocked, err error) (out []problems.Finding) {
 			"not checked (%v); the firewall matters only if nodes or published ports cannot be reached: "+
 				"then open the ports in docs/host-network.md", err))
 	case len(out) == 0:
-		out = append(out, problems.Good(check, "no firewall on this machine blocks the cluster's traffic; "+
+		out = append(out, problems.Pass(check, "no firewall on this machine blocks the cluster's traffic; "+
 			"overlay networks accept packets from the nodes' addresses only"))
 	}
 	return out
@@ -240,7 +240,7 @@ func Balancing(snap *cluster.Snapshot) (found []problems.Finding) {
 			hint := "Until then, sessions are not sticky. To accept that: " +
 				"'miniswarm service update --balance round-robin " +
 				s.Spec.Name + "'."
-			found = append(found, problems.Bad("balancing", hint, "%s: %s", s.Spec.Name, warning))
+			found = append(found, problems.Warn("balancing", hint, "%s: %s", s.Spec.Name, warning))
 		}
 	}
 	return limit(found)

@@ -48,7 +48,7 @@ func certificate(c *identity.Credentials, now time.Time) []problems.Finding {
 	day := until.UTC().Format(time.DateOnly)
 	switch left := until.Sub(now); {
 	case now.Before(from):
-		return []problems.Finding{problems.Broken(check,
+		return []problems.Finding{problems.Fail(check,
 			"If this machine's clock is behind, synchronize it with NTP. Otherwise the node renews the certificate "+
 				"automatically. If this persists, look for the reason in this node's log ("+DaemonLog+").",
 			"this node's certificate is valid only from %s, but this machine's clock says %s",
@@ -60,14 +60,14 @@ func certificate(c *identity.Credentials, now time.Time) []problems.Finding {
 			advice = "This node is a manager, so it renews its expired certificate automatically. If this persists, " +
 				"look for the reason in this node's log (" + DaemonLog + ")."
 		}
-		return []problems.Finding{problems.Broken(check, advice, "this node's certificate expired on %s", day)}
+		return []problems.Finding{problems.Fail(check, advice, "this node's certificate expired on %s", day)}
 	case left < time.Duration(overdueShare*float64(until.Sub(from))):
-		return []problems.Finding{problems.Bad(check,
+		return []problems.Finding{problems.Warn(check,
 			"Make sure that this node reaches a manager, then look for the reason in this node's log ("+
 				DaemonLog+").",
 			"this node's certificate was not renewed and expires on %s, in %s", day, formatRoughDuration(left))}
 	}
-	return []problems.Finding{problems.Good(check, "valid until %s", day)}
+	return []problems.Finding{problems.Pass(check, "valid until %s", day)}
 }
 
 func rootCertificate(expiry, now time.Time) []problems.Finding {
@@ -77,11 +77,11 @@ func rootCertificate(expiry, now time.Time) []problems.Finding {
 	case expiry.IsZero():
 		return nil
 	case left <= 0:
-		return []problems.Finding{problems.Broken(check, advice, "the cluster's root certificate expired on %s", day)}
+		return []problems.Finding{problems.Fail(check, advice, "the cluster's root certificate expired on %s", day)}
 	case left < rootWarning:
-		return []problems.Finding{problems.Bad(check, advice, "the cluster's root certificate expires on %s", day)}
+		return []problems.Finding{problems.Warn(check, advice, "the cluster's root certificate expires on %s", day)}
 	}
-	return []problems.Finding{problems.Good(check, "valid until %s", day)}
+	return []problems.Finding{problems.Pass(check, "valid until %s", day)}
 }
 
 // RootExpiry returns when the first certificate of a PEM bundle expires, the zero time if the bundle has none.
@@ -111,12 +111,12 @@ func Clock(whose string, ahead time.Duration) problems.Finding {
 	}
 	switch d := ahead.Abs().Round(100 * time.Millisecond); {
 	case d >= clockFailure:
-		return problems.Broken(check, setClocks+" New certificates may be refused until the clocks agree.",
+		return problems.Fail(check, setClocks+" New certificates may be refused until the clocks agree.",
 			"%s clock is %s %s the leader's", whose, d, direction)
 	case d >= clockWarning:
-		return problems.Bad(check, setClocks, "%s clock is %s %s the leader's", whose, d, direction)
+		return problems.Warn(check, setClocks, "%s clock is %s %s the leader's", whose, d, direction)
 	}
-	return problems.Good(check, "within %s of the leader's", clockWarning)
+	return problems.Pass(check, "within %s of the leader's", clockWarning)
 }
 
 // ClockOffset returns the smallest offset of this machine's clock from a remote clock that showed the time theirs
@@ -138,7 +138,7 @@ func isSlowResponse(err error) bool {
 // is unknown, because the connection failed.
 func invalidCertificate(addr string, e *identity.ClockError) problems.Finding {
 	format := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
-	return problems.Broken("clock",
+	return problems.Fail("clock",
 		"If this machine's clock is wrong, synchronize it with NTP (chrony or systemd-timesyncd). "+
 			"Otherwise run 'miniswarm doctor' on that manager.",
 		"the certificate of manager %s is valid from %s to %s, but this machine's clock says %s",
@@ -168,16 +168,16 @@ func Managers(responses []ManagerResponse, untrustedHint string) (out []problems
 		case ok:
 			invalid = new(invalidCertificate(a.Addr, clockErr))
 		case identity.Untrusted(a.Err):
-			out = append(out, problems.Broken(check, untrustedHint,
+			out = append(out, problems.Fail(check, untrustedHint,
 				"manager %s does not trust this node's certificate: %v", a.Addr, a.Err))
 		case noTime:
-			out = append(out, problems.Broken(check, "This is a bug in miniswarm, please report it.",
+			out = append(out, problems.Fail(check, "This is a bug in miniswarm, please report it.",
 				"cannot read the clock of manager %s: %v", a.Addr, a.Err))
 		case isSlowResponse(a.Err):
 			out = append(out, timedcheck.TimedOut(check,
 				"manager %s accepts connections, but a request to it timed out", a.Addr))
 		case a.Err != nil:
-			out = append(out, problems.Broken(check,
+			out = append(out, problems.Fail(check,
 				fmt.Sprintf("1. "+problems.StartMachine+" 2. Open %s (TCP) between the machines. "+
 					"3. If all managers have new addresses, run 'miniswarm rejoin ADDRESS' here with one of them.",
 					a.Addr),
@@ -195,9 +195,9 @@ func Managers(responses []ManagerResponse, untrustedHint string) (out []problems
 	slices.Sort(reached)
 	switch {
 	case len(reached) == 1:
-		out = append(out, problems.Good(check, "manager %s is reachable", reached[0]))
+		out = append(out, problems.Pass(check, "manager %s is reachable", reached[0]))
 	case len(reached) > 1:
-		out = append(out, problems.Good(check, "managers %s are reachable", strings.Join(reached, ", ")))
+		out = append(out, problems.Pass(check, "managers %s are reachable", strings.Join(reached, ", ")))
 	}
 	return out
 }

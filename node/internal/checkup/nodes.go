@@ -34,15 +34,15 @@ func RootRotation(snap *cluster.Snapshot, now time.Time) []problems.Finding {
 	}
 	slices.Sort(waiting)
 	if len(waiting) == 0 {
-		return []problems.Finding{problems.Good(check,
+		return []problems.Finding{problems.Pass(check,
 			"in progress: all nodes have renewed their certificates; "+
 				"the leader now completes the rotation automatically")}
 	}
 	if now.Sub(c.UpdatedAt) < rotationTime {
-		return []problems.Finding{problems.Good(check,
+		return []problems.Finding{problems.Pass(check,
 			"in progress: %s yet to get a new certificate", humanize.Count(len(waiting), "node"))}
 	}
-	return []problems.Finding{problems.Bad(check,
+	return []problems.Finding{problems.Warn(check,
 		"Start the listed nodes that are down; run 'miniswarm doctor' on the other listed nodes. "+
 			"If one is lost: 'miniswarm node rm --force NODE' "+
 			"(for a manager, 'miniswarm node demote NODE' first).",
@@ -62,7 +62,7 @@ func Versions(mixed map[string][]string) []problems.Finding {
 		}
 		parts = append(parts, version+" on "+strings.Join(names, ", "))
 	}
-	return []problems.Finding{problems.Bad("versions",
+	return []problems.Finding{problems.Warn("versions",
 		"Upgrade the older nodes, or new features may be refused: see docs/upgrading.md.",
 		"an upgrade is incomplete, so the nodes run different versions: %s", strings.Join(parts, "; "))}
 }
@@ -79,7 +79,7 @@ func TooOld(snap *cluster.Snapshot) []problems.Finding {
 		return nil
 	}
 	slices.Sort(old)
-	return []problems.Finding{problems.Broken("versions", "Upgrade miniswarm there: see docs/upgrading.md.",
+	return []problems.Finding{problems.Fail("versions", "Upgrade miniswarm there: see docs/upgrading.md.",
 		"miniswarm on %s is older than %s: such a node gets no new tasks, and such a manager blocks changes",
 		humanize.FirstFew(old, 5), cluster.MinFeatureLevel.MinVersion())}
 }
@@ -96,5 +96,5 @@ func Unreported(n *cluster.Node, clockAhead time.Duration, err error) problems.F
 	if errors.Is(err, context.DeadlineExceeded) {
 		return timedcheck.TimedOut("nodes", "%s is ready, but the request for its report timed out", n.Name())
 	}
-	return problems.Bad("nodes", "Run "+checkThere, "%s is ready but sent no report: %v", n.Name(), err)
+	return problems.Warn("nodes", "Run "+checkThere, "%s is ready but sent no report: %v", n.Name(), err)
 }

@@ -32,7 +32,7 @@ func narrowPaths(paths []ingress.NarrowPath, err error) (found []problems.Findin
 			"3. Put it into the machines' network configuration, so that it survives a reboot.", p.Device, p.MTU, host))
 	}
 	if len(narrow) > 0 {
-		found = append(found, problems.Broken(checkMTU, hint,
+		found = append(found, problems.Fail(checkMTU, hint,
 			"large packets are silently dropped between %s and %s, so large transfers hang", host, listSome(narrow)))
 	}
 	if len(smaller) > 0 {

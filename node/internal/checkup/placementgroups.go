@@ -9,7 +9,7 @@ import (
 // PlacementGroups finds the services that need one node, and whose data or replicas are on several.
 func PlacementGroups(snap *cluster.Snapshot) (found []problems.Finding) {
 	for _, split := range grouping.Splits(snap) {
-		found = append(found, problems.Bad("placement groups", split.Advice, "%s", split.Text))
+		found = append(found, problems.Warn("placement groups", split.Advice, "%s", split.Text))
 	}
 	return found
 }

@@ -85,10 +85,10 @@ func Notifications(snap *cluster.Snapshot, refused error) []problems.Finding {
 	case n == nil:
 		return nil
 	case refused != nil:
-		return []problems.Finding{problems.Bad(check, "Make sure that the managers can reach the webhook, "+
+		return []problems.Finding{problems.Warn(check, "Make sure that the managers can reach the webhook, "+
 			"or set another one: 'miniswarm update --notify URL'. Notifications are retried.",
 			"%v", refused).About(check)}
 	}
-	return []problems.Finding{problems.Good(check, "failures are reported to %s; %s open", notify.Receiver(n.URL),
+	return []problems.Finding{problems.Pass(check, "failures are reported to %s; %s open", notify.Receiver(n.URL),
 		humanize.Count(len(n.Alerts), "alert"))}
 }

@@ -29,10 +29,10 @@ func TestProblems(t *testing.T) {
 		changes, want = append(changes, cluster.CreateOf(s)), append(want, "service/"+s.ID)
 	}
 	reports := map[string]problems.Report{"n2": {Findings: []problems.Finding{
-		problems.Broken(checkManagers, "Start it.", "manager vm1 does not answer"),
-		problems.Bad("disk", "Free space.", "little is free").About("full/var"),
-		problems.Bad("kernel", "Tune it.", "not worth a message"),
-		problems.Broken("clock", "Set it.", "wrong"),
+		problems.Fail(checkManagers, "Start it.", "manager vm1 does not answer"),
+		problems.Warn("disk", "Free space.", "little is free").About("full/var"),
+		problems.Warn("kernel", "Tune it.", "not worth a message"),
+		problems.Fail("clock", "Set it.", "wrong"),
 	}}}
 	snap := snapshot(t, now, changes...)
 	found := slices.Concat(problems.Nodes(snap), Quorum(oneManagerSilent, snap), problems.Services(snap, now),

@@ -34,7 +34,7 @@ func UnnamedVolumes(snap *cluster.Snapshot, unnamed []volumereport.Unnamed) (fou
 		if replicadata.Kept(snap, s) {
 			hint, when = "Upgrade miniswarm on its node, which then keeps the data as a volume.", "leaves its node"
 		}
-		byName[s.Spec.Name+" "+v.Target] = problems.Bad(volumesCheck, hint, "service %s has data at %s in an anonymous "+
+		byName[s.Spec.Name+" "+v.Target] = problems.Warn(volumesCheck, hint, "service %s has data at %s in an anonymous "+
 			"volume or a writable file; it has no backup, and is lost when the replica %s", s.Spec.Name, v.Target, when)
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
@@ -54,7 +54,7 @@ func FailingOver(snap *cluster.Snapshot) (found []problems.Finding) {
 		if i := slices.IndexFunc(volumes, replicadata.Volume.HasData); i >= 0 && pin(s) == "" {
 			hint := fmt.Sprintf(`To make it wait for its data, add %s: "true" to its deploy.labels. `+
 				`If the data is only a cache, use "false".`, cluster.LabelStayWithVolumes)
-			found = append(found, problems.Bad(volumesCheck, hint, "service %s starts without its data in %s if its "+
+			found = append(found, problems.Warn(volumesCheck, hint, "service %s starts without its data in %s if its "+
 				"node fails, because it was first deployed before miniswarm 0.8", s.Spec.Name, volumes[i].Target))
 		}
 	}

@@ -29,12 +29,12 @@ func RestrictedPorts(ctx context.Context, mesh *ingress.Mesh, engineHost, nodeID
 			"docs/host-network.md shows how to allow some."
 		switch r.Kind {
 		case ingress.PortMissedByRules:
-			found = append(found, problems.Bad(check, closeIt,
+			found = append(found, problems.Warn(check, closeIt,
 				"open to all IPv4 clients on %s despite DOCKER-USER: %s; its rules depend on the destination address or "+
 					"output interface, which differ for a service, or an earlier rule in FORWARD accepts the clients",
 				r.Interface, r.Ports))
 		case ingress.PortOpenOverIPv6:
-			found = append(found, problems.Bad(check, closeIt,
+			found = append(found, problems.Warn(check, closeIt,
 				"restricted for IPv4, but open to IPv6 clients on %s: %s", r.Interface, r.Ports))
 		case ingress.PortClosed: // no warning, because a port may be meant to be open only on other nodes
 			f := problems.Note(check, "published, but iptables blocks all IPv4 clients on other machines: %s", r.Ports)

@@ -43,7 +43,7 @@ func SetAside(snap *cluster.Snapshot, l *volumelist.List) (found []problems.Find
 		return fmt.Sprintf("%s on %s (%s, %s)", e.Name, e.Node, e.SizeText(), e.ExpiryText(l.Time))
 	}
 	if len(missed) > 0 {
-		found = append(found, problems.Bad(volumesCheck, howToReturn,
+		found = append(found, problems.Warn(volumesCheck, howToReturn,
 			"replicas no longer use their earlier data, which is in these outdated volumes: %s", someOf(missed, text)))
 	}
 	if len(all) > len(missed) {
@@ -77,7 +77,7 @@ func EarlyExpiries(snap *cluster.Snapshot, all []volumetransfer.EarlyExpiry) (fo
 	}
 	text := func(e volumelist.Entry) string { return e.Name + " (" + e.SizeText() + ")" }
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
-		found = append(found, problems.Bad(volumesCheck,
+		found = append(found, problems.Warn(volumesCheck,
 			"Free space there or enlarge the disk, or more will be deleted. This warning ends after a day.",
 			"the disk of %s was nearly full, so outdated volumes were deleted before their 7 days had passed: %s",
 			snap.NodeName(node), someOf(byNode[node], text)).About("expired/"+node).At(node))

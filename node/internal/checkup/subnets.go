@@ -35,20 +35,20 @@ func moveNetwork(name string, isIngress bool, note, flags string) string {
 func LocalSubnets(mesh *ingress.Mesh) (out []problems.Finding) {
 	overlaps, err := mesh.Overlaps()
 	if err != nil {
-		return []problems.Finding{problems.Bad(checkSubnets,
+		return []problems.Finding{problems.Warn(checkSubnets,
 			"Make sure that the daemon runs as root. If this persists, compare 'ip route' on this machine with the "+
 				"subnets that 'miniswarm network inspect NETWORK' shows on a manager.",
 			"could not check whether networks overlap with this machine's routes: %v", err)}
 	}
 	for _, e := range overlaps {
-		finding := problems.Bad
+		finding := problems.Warn
 		if e.With.Essential() {
-			finding = problems.Broken
+			finding = problems.Fail
 		}
 		out = append(out, finding(checkSubnets, moveNetwork(e.Network, e.Ingress, avoidsRoutes, ""), "%v", e))
 	}
 	if len(out) == 0 {
-		out = append(out, problems.Good(checkSubnets, "no network overlaps with this machine's routes or DNS servers"))
+		out = append(out, problems.Pass(checkSubnets, "no network overlaps with this machine's routes or DNS servers"))
 	}
 	return out
 }
@@ -73,7 +73,7 @@ func Subnets(snap *cluster.Snapshot) (out []problems.Finding) {
 		for n := range snap.Nodes() {
 			found := hostrange.Overlapping(ranges[n], subnet)
 			if len(found) > 0 && (n.Attachments[net.ID] == "" || !hostrange.Reported(n)) {
-				out = append(out, problems.Bad(checkSubnets, hint, "subnet %v of network %s overlaps with %v of node %s",
+				out = append(out, problems.Warn(checkSubnets, hint, "subnet %v of network %s overlaps with %v of node %s",
 					subnet, net.Spec.Name, found[0], n.Name()))
 				break
 			}
@@ -82,7 +82,7 @@ func Subnets(snap *cluster.Snapshot) (out []problems.Finding) {
 		if size := int64(1)<<(32-subnet.Bits()) - reserved; used[net.ID] > size*9/10 {
 			larger := fmt.Sprintf("SUBNET is a range larger than %v that no network or machine uses "+
 				"(for example 10.128.0.0/%d). ", subnet, subnet.Bits()-2)
-			out = append(out, problems.Bad(checkSubnets,
+			out = append(out, problems.Warn(checkSubnets,
 				moveNetwork(net.Spec.Name, net.Spec.Ingress, larger, "--subnet SUBNET "),
 				"network %s uses %d of its %d addresses", net.Spec.Name, used[net.ID], size))
 		}

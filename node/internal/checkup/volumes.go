@@ -40,7 +40,7 @@ func Volumes(snap *cluster.Snapshot, l *volumelist.List) []problems.Finding {
 	found := slices.Concat(
 		problems.MissingVolumes(snap, l), fullDisks(l), repeatedNames(snap, l), problems.StaleCopies(l))
 	for _, node := range slices.Sorted(maps.Keys(l.Omitted)) {
-		found = append(found, problems.Bad(volumesCheck,
+		found = append(found, problems.Warn(volumesCheck,
 			"Remove volumes that you no longer need: 'docker volume ls' there.",
 			"node %s has %s beyond the %d that it reports; a new service does not find those",
 			node, humanize.Count(l.Omitted[node], "unused volume"), volumereport.Limit))
@@ -48,7 +48,7 @@ func Volumes(snap *cluster.Snapshot, l *volumelist.List) []problems.Finding {
 	if problems.Worst(found) == problems.Ok {
 		sameName := func(a, b volumelist.Entry) bool { return a.Name == b.Name }
 		names := humanize.Count(len(slices.CompactFunc(slices.Clone(l.Volumes), sameName)), "volume")
-		found = append(found, problems.Good(volumesCheck, "%s; no disk is known to be nearly full", names))
+		found = append(found, problems.Pass(volumesCheck, "%s; no disk is known to be nearly full", names))
 	}
 	return found
 }
@@ -66,9 +66,9 @@ func fullDisks(l *volumelist.List) (found []problems.Finding) {
 	for _, key := range slices.Sorted(maps.Keys(onDisk)) {
 		entries := onDisk[key]
 		slices.SortStableFunc(entries, func(a, b volumelist.Entry) int { return cmp.Compare(b.Size, a.Size) })
-		largest, report := entries[0], problems.Bad
+		largest, report := entries[0], problems.Warn
 		if largest.Disk.Free < failureFree {
-			report = problems.Broken
+			report = problems.Fail
 		}
 		hint := fmt.Sprintf("Free space on %s or enlarge the disk, or run 'miniswarm volume move %s NODE'.",
 			largest.Node, largest.Name)
@@ -117,11 +117,11 @@ func repeatedNames(snap *cluster.Snapshot, l *volumelist.List) (found []problems
 		case !slices.ContainsFunc(entries, func(e volumelist.Entry) bool { return len(e.Users()) > 0 }):
 			unused = append(unused, entries[0])
 		case away >= 0:
-			found = append(found, problems.Bad(volumesCheck, fmt.Sprintf("Remove none of them while %s is unreachable: "+
+			found = append(found, problems.Warn(volumesCheck, fmt.Sprintf("Remove none of them while %s is unreachable: "+
 				"another may be newer, or all that is left.", entries[away].Node),
 				"volume %s is listed on %d nodes: %s", name, len(entries), someOf(entries, placeText)))
 		default:
-			found = append(found, problems.Bad(volumesCheck, fmt.Sprintf("Find out which data is right, and delete the "+
+			found = append(found, problems.Warn(volumesCheck, fmt.Sprintf("Find out which data is right, and delete the "+
 				"other with all that was written to it: 'miniswarm volume rm --node NODE %s'. "+
 				"If both are needed, give them different names.", name),
 				"volume %s is on %d nodes, each with its own data: %s", name, len(entries), someOf(entries, placeText)))

@@ -43,7 +43,7 @@ func plainText(s ingress.Stats) []problems.Finding {
 	if len(s.Unencrypted) == 0 {
 		return nil
 	}
-	return []problems.Finding{problems.Broken(checkWireGuard,
+	return []problems.Finding{problems.Fail(checkWireGuard,
 		"Upgrade miniswarm on all nodes, and open the data path port plus one (by default 4790/udp) between them. "+
 			"They then switch to WireGuard by themselves; see docs/encryption.md.",
 		"container traffic with %s crosses a public network in plain text", listSome(s.Unencrypted))}
@@ -55,12 +55,12 @@ func wireGuard(s ingress.TunnelStatus, now time.Time) []problems.Finding {
 		return nil
 	}
 	if s.Err != nil {
-		return []problems.Finding{problems.Broken(checkWireGuard,
+		return []problems.Finding{problems.Fail(checkWireGuard,
 			"Fix the cause named above; see docs/encryption.md. The daemon retries automatically.",
 			"encrypted traffic and nodes behind NAT are cut off: %v", s.Err)}
 	}
 	age := now.Sub(s.KeyCreated).Round(time.Second)
-	out := []problems.Finding{problems.Good(checkWireGuard, "runs in the kernel on %d/udp; the key is %s old", s.Port,
+	out := []problems.Finding{problems.Pass(checkWireGuard, "runs in the kernel on %d/udp; the key is %s old", s.Port,
 		age)}
 	if !s.InKernel {
 		out[0] = problems.Note(checkWireGuard, "runs in the daemon on %d/udp, because the kernel lacks the module: "+
@@ -80,10 +80,10 @@ func wireGuard(s ingress.TunnelStatus, now time.Time) []problems.Finding {
 		}
 	}
 	if len(reached) > 0 {
-		out = append(out, problems.Good(checkWireGuard, "reaches %s", listSome(reached)))
+		out = append(out, problems.Pass(checkWireGuard, "reaches %s", listSome(reached)))
 	}
 	if len(silent) > 0 {
-		out = append(out, problems.Bad(checkWireGuard,
+		out = append(out, problems.Warn(checkWireGuard,
 			fmt.Sprintf("If these nodes are up, open %d/udp between the nodes. "+
 				"A manager behind a router needs the port forwarded.", s.Port),
 			"no response from %s", listSome(silent)))

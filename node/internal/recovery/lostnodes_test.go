@@ -36,7 +36,7 @@ func TestReplicasFollowTheirRestoredVolumes(t *testing.T) {
 		}},
 		"moved, held and copied": {volumes: []archive.Volume{onB}, want: []string{"new", "new"}, record: &cluster.Volume{
 			Name: "db", Outdated: []cluster.OutdatedVolume{{Node: "a", MovedTo: "b"}},
-			Copies:   []cluster.SpareCopy{{Node: "a", From: "b", Taken: time.Now()}},
+			Copies:   []cluster.StandbyCopy{{Node: "a", From: "b", Taken: time.Now()}},
 			Transfer: &cluster.VolumeTransfer{Kind: cluster.TransferMove, From: "b", To: "a", Hold: true},
 		}},
 	} {

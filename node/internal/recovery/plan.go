@@ -177,7 +177,8 @@ func (p *Plan) describeSource(from *Source) {
 	slices.Sort(r.Known)
 	if w := from.full; w != nil && !p.all && len(w.index.Volumes) > 0 {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("the backup also has %s, which only --all restores; "+
-			"'miniswarm volume import VOLUME NODE --from-backup FILE' takes one", humanize.Count(len(w.index.Volumes), "volume")))
+			"'miniswarm volume import VOLUME NODE --from-backup FILE' takes one",
+			humanize.Count(len(w.index.Volumes), "volume")))
 	}
 	r.Term, r.Index, r.Committed, r.LastChange = s.Term, s.Index, s.Committed, s.LastChange()
 }

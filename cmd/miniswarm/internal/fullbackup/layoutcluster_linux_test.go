@@ -294,25 +294,25 @@ func (c *layoutCluster) writeState(w io.Writer) error {
 // move moves one volume to "b", or all that can move. It returns the command's notes, or its refusal.
 func (c *layoutCluster) move(random *rand.Rand) (notes []string, refusal error) {
 	ctx, cancel := context.WithCancel(c.t.Context())
-	carrier := volumetransfer.New(volumetransfer.Config{
+	coordinator := volumetransfer.New(volumetransfer.Config{
 		Store: c, Nodes: withoutImages{volumecopy.Client{Dial: c.Dial}}, IDs: c.IDs(), Logger: noLog, Now: time.Now,
 	})
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
-	running.Go(func() { _ = carrier.Run(ctx) })
+	running.Go(func() { _ = coordinator.Run(ctx) })
 	c.settle()
 	var plans api.TransferPlans
 	if names := slices.Sorted(maps.Keys(c.machines["a"].engine.allVolumes())); len(names) == 0 || random.IntN(3) == 0 {
-		plans, refusal = carrier.MoveAll(ctx, "a", false)
+		plans, refusal = coordinator.MoveAll(ctx, "a", false)
 	} else {
-		plans, refusal = carrier.Move(ctx, pick(random, names...), api.TransferRequest{Node: "b"})
+		plans, refusal = coordinator.Move(ctx, pick(random, names...), api.TransferRequest{Node: "b"})
 	}
 	for _, plan := range plans.Plans {
 		var status api.Transfer
 		wait.For(c.t, "the move has ended", func() bool {
 			c.settle()
-			status, _ = carrier.Status(ctx, plan.ID)
+			status, _ = coordinator.Status(ctx, plan.ID)
 			return status.Ended
 		})
 		if status.Error != "" {

@@ -65,7 +65,7 @@ func changedFiles(
 	defer cancel()
 	var layers [2][]cluster.Blob
 	for i, spec := range []swarm.ServiceSpec{*svc.PreviousSpec, svc.Spec} {
-		id, _ := cluster.KeptImage(imagecheck.ImageOf(spec))
+		id, _ := cluster.StoredImage(imagecheck.ImageOf(spec))
 		img := snap.Image(id)
 		if img == nil {
 			return nil, nil

@@ -31,8 +31,8 @@ func (h Host) restoredBy(ctx context.Context, project string) string {
 	return r.Stack
 }
 
-// retake undoes the way back. It may be repeated.
-func (h Host) retake(ctx context.Context, req api.TakeOverRequest) error {
+// undoRestore undoes the way back. It may be repeated.
+func (h Host) undoRestore(ctx context.Context, req api.TakeOverRequest) error {
 	defer h.Records.lock(req.Stack)()
 	found, err := h.find(ctx, api.ComposeQuery{Names: []string{req.Project}})
 	if err != nil {
