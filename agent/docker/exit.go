@@ -8,9 +8,9 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
-	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
 	"github.com/miniswarm/miniswarm/internal/engine/engineclient"
 )
@@ -137,8 +137,7 @@ func (c *Controller) exitInfo(ctx context.Context, state *container.State) (end 
 // comes first, because 'service ps' shows only 29 characters of an error.
 func outOfMemory(spec swarm.TaskSpec, exit error) error {
 	if r := spec.Resources; r != nil && r.Limits != nil && r.Limits.MemoryBytes > 0 {
-		names := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-		limit := units.CustomSize("%.4g %s", float64(r.Limits.MemoryBytes), 1024, names)
+		limit := humanize.Bytes(r.Limits.MemoryBytes)
 		return fmt.Errorf("%s: %w", statuscode.OverMemoryLimit.Text(limit), exit)
 	}
 	return fmt.Errorf("%w: %w", errNodeMemory, exit)

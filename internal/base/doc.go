@@ -7,6 +7,7 @@
 //   - wallclock has the rules for times from a clock that was wrong.
 //   - humanize formats sizes, counts and the arguments of suggested commands.
 //   - timetext reads times and durations as people write them.
+//   - textfile decodes the text files that users write.
 //   - pathname compares paths, and translates between those of a client on Windows and those of nodes.
 //   - filekind guesses whether a file is code, configuration or data.
 //

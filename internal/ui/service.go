@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/base/statuscode"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -140,8 +141,8 @@ func imageOf(s *cluster.Service) string {
 	if container == nil {
 		return ""
 	}
-	if name, _, _ := strings.Cut(container.Image, "@"); strings.LastIndex(name, ":") > strings.LastIndex(name, "/") {
-		return name
+	if name, tag := imageref.Split(container.Image); tag != "" {
+		return name + ":" + tag
 	}
 	return container.Image
 }

@@ -8,15 +8,16 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/BurntSushi/toml"
 	"github.com/docker/docker/api/types/system"
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/metrics/meter"
 	"github.com/miniswarm/miniswarm/internal/metrics/usage"
@@ -81,7 +82,8 @@ func space(check, dir string, advice func() string, consequence string) (out []p
 		return nil, err
 	}
 	free, total := disk.Free, disk.Total
-	switch says := fmt.Sprintf("%s free of %s at %s", formatBytes(free), formatBytes(total), dir); {
+	says := fmt.Sprintf("%s free of %s at %s", humanize.Bytes(int64(free)), humanize.Bytes(int64(total)), dir)
+	switch {
 	case free < failureSpace:
 		out = append(out, problems.Fail(check, advice(), "%s; %s", says, consequence).About("full"+dir))
 	case usage.DiskNearlyFull(float64(free), float64(total)):
@@ -154,13 +156,6 @@ func latencyFinding(check string, median time.Duration, memoryFull bool) problem
 	return problems.Pass(check, says, median)
 }
 
-func formatBytes(n uint64) string {
-	if n >= 1<<30 {
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	}
-	return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-}
-
 // FreeSpaceAdvice returns a hint on how to free space on the file system of a state directory. engineDir is where the
 // engine keeps images and containers, "" if that is not known.
 func FreeSpaceAdvice(stateDir, engineDir string) string {
@@ -168,7 +163,7 @@ func FreeSpaceAdvice(stateDir, engineDir string) string {
 	// Package node keeps this log when it recovers a cluster.
 	if former := filepath.Join(stateDir, "raft.former"); dirSize(former) > 0 {
 		ways = append(ways, fmt.Sprintf("delete %s (%s), the cluster's data from before the latest recovery",
-			former, formatBytes(dirSize(former))))
+			former, humanize.Bytes(int64(dirSize(former)))))
 	}
 	if engineDir != "" && device(engineDir) == device(stateDir) {
 		ways = append(ways, "'docker system prune' removes unused images and containers")
@@ -204,11 +199,6 @@ func device(path string) uint64 {
 // containerdConfig is the configuration of a containerd that runs as a service.
 const containerdConfig = "/etc/containerd/config.toml"
 
-var (
-	tomlTable = regexp.MustCompile(`(?m)^\s*\[`)
-	tomlRoot  = regexp.MustCompile(`(?m)^\s*root\s*=\s*["']([^"']*)["']`)
-)
-
 // EngineDirs returns where the engine on this machine keeps its data.
 func EngineDirs(info system.Info) []string { return engineDirs(info, containerdConfig) }
 
@@ -222,13 +212,7 @@ func engineDirs(info system.Info, config string) []string {
 	if !containerdStore || ownContainerd {
 		return []string{info.DockerRootDir}
 	}
-	text, _ := os.ReadFile(config) // without the file, the defaults apply
-	if table := tomlTable.FindIndex(text); table != nil {
-		text = text[:table[0]]
-	}
-	root := ""
-	if m := tomlRoot.FindSubmatch(text); m != nil {
-		root = string(m[1])
-	}
-	return []string{cmp.Or(root, "/var/lib/containerd"), info.DockerRootDir}
+	var settings struct{ Root string }
+	_, _ = toml.DecodeFile(config, &settings) // without the file, the defaults apply
+	return []string{cmp.Or(settings.Root, "/var/lib/containerd"), info.DockerRootDir}
 }

@@ -25,7 +25,7 @@ func TestFreeSpaceAdvice(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(former, "0.wal"), make([]byte, 1<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	want := "delete " + filepath.Dir(former) + " (1.0 MiB), the cluster's data from before the latest recovery"
+	want := "delete " + filepath.Dir(former) + " (1 MiB), the cluster's data from before the latest recovery"
 	if text := FreeSpaceAdvice(dir, ""); !strings.Contains(text, want) {
 		t.Error(text)
 	}

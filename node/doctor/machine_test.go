@@ -167,7 +167,7 @@ func TestStateDirectory(t *testing.T) {
 func TestEngineDisk(t *testing.T) {
 	m := Machine{StateDir: t.TempDir(), EngineHost: "unix:///nowhere"}
 	if fs := m.engineDisk("/proc"); !has(fs, "engine disk", problems.Failure,
-		"0.0 MiB free") { // /proc never has free space
+		"0 B free") { // /proc never has free space
 		t.Errorf("%+v", fs)
 	}
 	for _, root := range []string{"", m.StateDir, "/none"} {

@@ -21,7 +21,7 @@ func TestAFullDiskExpiresOnlyWhatSeveralReplicasLeft(t *testing.T) {
 	c.typed(t, "service scale app_db=1")
 	c.untilPrinted(t, "volume ls", `db\.2_.*expires in`)
 	c.typed(t, "stack rm --wait app")
-	c.untilPrinted(t, "doctor", `about 1\d\d\.\d MiB is set aside`)
+	c.untilPrinted(t, "doctor", `about 1\d\d(\.\d)? MiB is set aside`)
 
 	leaveFree := func(mib int) {
 		const fill = "fallocate -l $(($(df -m --output=avail . | tail -1) - %d))M ../filler-%[1]d"

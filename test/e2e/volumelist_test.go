@@ -32,7 +32,7 @@ func TestVolumesAreListedAndRemoved(t *testing.T) {
 	if out, err := c.Output(ctx, "vm2", "dd", "if=/dev/urandom", file, "bs=1M", "count=3"); err != nil {
 		t.Fatal(err, out)
 	}
-	if got, want := list(), "listed_db vm2 3.0 MiB [db]\nlisted_old vm2 0 B [db]"; got != want {
+	if got, want := list(), "listed_db vm2 3 MiB [db]\nlisted_old vm2 0 B [db]"; got != want {
 		t.Fatalf("the volumes are\n%s\nwant\n%s", got, want)
 	}
 
@@ -69,7 +69,7 @@ func TestVolumesAreListedAndRemoved(t *testing.T) {
 	})
 	expect(0, "and 1 stopped container of old tasks", "volume", "rm", "listed_old")
 	expect(0, "Volumes and their data were kept: listed_db on vm2.", "service", "rm", "db")
-	expect(0, "Removed volume listed_db on vm2 (3.0 MiB)", "volume", "rm", "listed_db")
+	expect(0, "Removed volume listed_db on vm2 (3 MiB)", "volume", "rm", "listed_db")
 	if got := list(); got != "" {
 		t.Errorf("the cluster still lists\n%s", got)
 	}

@@ -89,6 +89,7 @@ var importers = map[string][]string{
 	"go.etcd.io/raft/v3":                    {"raftstore"},
 	"go.etcd.io/etcd/server/v3/storage/wal": {"raftstore"},
 	"github.com/mholt/acmez/v3/acme":        {"internal/https/certificates"},
+	"golang.org/x/text/encoding":            {"internal/base/textfile"},
 	"go.etcd.io/bbolt":                      {"agent"},
 	"go.starlark.net":                       {"internal/study/strategy"},
 	"filippo.io/age":                        {"internal/backup/archive"},

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -96,12 +97,7 @@ func (r *release) addresses(services []swarm.Service) (up, down []string) {
 	return append(up, ports...), down
 }
 
-func shortList(addresses []string) string {
-	if more := len(addresses) - maxAddresses; more > 0 {
-		return fmt.Sprintf("%s, and %d more", strings.Join(addresses[:maxAddresses], ", "), more)
-	}
-	return strings.Join(addresses, ", ")
-}
+func shortList(addresses []string) string { return humanize.FirstFew(addresses, maxAddresses) }
 
 // history returns the stack's releases, the newest first, or none if they cannot be read.
 func (r *release) history(ctx context.Context) []api.Release {

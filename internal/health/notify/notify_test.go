@@ -320,7 +320,7 @@ func TestPost(t *testing.T) {
 
 func FuzzCleanURL(f *testing.F) {
 	for text, valid := range map[string]bool{
-		"https://h/secret": true, "\ufeff HTTPS://h:8/secret\r\n": true, "h/secret": false, "ftp://h/secret": false,
+		"https://h/secret": true, " HTTPS://h:8/secret\r\n": true, "h/secret": false, "ftp://h/secret": false,
 		"http:///secret": false, "http://h/secret a": false, "http://h/secret\nhttp://g/": false, "http://h:secret": false,
 	} {
 		if _, err := CleanURL(text); (err == nil) != valid || err != nil && strings.Contains(err.Error(), "secret") {

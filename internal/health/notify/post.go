@@ -20,7 +20,7 @@ const (
 
 // CleanURL returns a URL as it is stored. Its errors do not repeat the URL.
 func CleanURL(text string) (string, error) {
-	text = strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
+	text = strings.TrimSpace(text)
 	u, err := url.Parse(text)
 	switch {
 	case len(text) > maxURL:

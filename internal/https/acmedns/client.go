@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+
+	"github.com/miniswarm/miniswarm/internal/base/textfile"
 )
 
 // The names of the providers.
@@ -84,11 +84,8 @@ func New(provider string, credentials []byte) (*Client, error) {
 
 // New is like the function [New], for a client that uses n.
 func (n Network) New(provider string, credentials []byte) (*Client, error) {
-	// Windows editors and PowerShell write a byte order mark, or UTF-16.
-	text, _, err := transform.String(unicode.BOMOverride(transform.Nop), string(credentials))
-	if err != nil {
-		return nil, errors.New("the secret is not text; save it as UTF-8")
-	}
+	text := string(textfile.Decode(credentials))
+	var err error
 	var c Client
 	switch provider {
 	case Cloudflare:

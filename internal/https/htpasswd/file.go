@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/base/textfile"
 )
 
 // minCost is bcrypt's least. maxCost takes about a second for one check, and each step doubles that.
@@ -21,10 +23,7 @@ type File map[string]string
 // Parse reads lines of USER:HASH. An error continues a sentence whose subject is the file. It quotes nothing, because a
 // secret that was named by mistake must stay secret.
 func Parse(data []byte) (File, error) {
-	text := strings.TrimPrefix(string(data), "\ufeff")
-	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") {
-		return nil, errors.New("is in UTF-16, not in UTF-8")
-	}
+	text := string(textfile.Decode(data))
 	file := File{}
 	for i, line := range strings.Split(text, "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"golang.org/x/text/encoding/unicode"
 )
 
 // hash is from "htpasswd -nbB ann 'grüß:dich'".
@@ -18,9 +20,10 @@ const hash = "$2y$05$UsYsikehCEKI8SVAbLswNud2Vm7AUBa/jDVHGkbd0NdFCuIm2XlOO"
 var home, elsewhere = netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")
 
 func TestFilesAsProgramsWriteThem(t *testing.T) {
+	utf16, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String("ann:" + hash + "\r\n")
 	for _, text := range []string{
 		"ann:" + hash, "ann:" + hash + "\n\n", "\ufeffann:" + hash + "\r\n", "# staging\r\n\r\n ann:" + hash + ":Ann \n",
-		"ann:" + strings.Replace(hash, "$2y$", "$2b$", 1),
+		"ann:" + strings.Replace(hash, "$2y$", "$2b$", 1), utf16,
 	} {
 		f, err := Parse([]byte(text))
 		if err == nil {
@@ -38,7 +41,7 @@ func TestRefusalsNameTheCauseAndQuoteNothing(t *testing.T) {
 		"hidden:hidden":         "plaintext password",
 		"hidden:$apr1$hidden$x": "MD5", "hidden:{SHA}hidden": "SHA", "hidden:" + hash[:50]: "damaged",
 		"hidden:$2y$17" + hash[6:]: "cost 17", "hidden:$2y$99" + hash[6:]: "cost 99", "hidden:$2y$00" + hash[6:]: "cost 00",
-		"\xff\xfeh\x00": "UTF-16", "hidden:" + hash + "\nhidden:" + hash: "duplicate user in line 2",
+		"hidden:" + hash + "\nhidden:" + hash: "duplicate user in line 2",
 	} {
 		_, err := Parse([]byte(text))
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden") {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/pathname"
+	"github.com/miniswarm/miniswarm/internal/base/textfile"
 	"github.com/miniswarm/miniswarm/internal/network/domain"
 	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
@@ -56,7 +57,11 @@ func compile(t Table, old *routes, replicaOf replicaFinder) (*routes, error) {
 		return next.hosts[name]
 	}
 	rulesOf := map[cluster.Domain]*Rules{}
+	t.Rules = slices.Clone(t.Rules)
 	for i := range t.Rules {
+		if page := t.Rules[i].Page; page != nil {
+			t.Rules[i].Page = textfile.Decode(page)
+		}
 		for _, d := range t.Rules[i].Domains {
 			rulesOf[cluster.Domain{Name: d.Name, Path: d.Path}] = &t.Rules[i]
 		}

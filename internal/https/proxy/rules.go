@@ -104,7 +104,7 @@ func (d *delivery) unavailable(rules *Rules) {
 		upstream.Refuse(d.w, d.r, http.StatusServiceUnavailable, "the service has no available replica")
 		return
 	}
-	page := bytes.TrimPrefix(rules.Page, []byte("\ufeff"))
+	page := rules.Page
 	h.Set("Content-Type", typeOfPage(page))
 	h.Set("Content-Length", strconv.Itoa(len(page)))
 	h.Set("Cache-Control", "no-store")
@@ -117,7 +117,7 @@ func typeOfPage(page []byte) string {
 	switch markup := bytes.HasPrefix(bytes.TrimSpace(page), []byte("<")); {
 	case markup && utf8.Valid(page):
 		return "text/html; charset=utf-8"
-	case markup, bytes.HasPrefix(page, []byte("\xff\xfe<")): // the page names its own encoding
+	case markup: // the page names its own encoding
 		return "text/html"
 	case json.Valid(page):
 		return "application/json"

@@ -181,6 +181,10 @@ func TestUnavailablePage(t *testing.T) {
 		resp := must(c.send("/"))
 		expect(t, resp.Header.Get("Content-Type")+" "+summary(resp, nil), "text/html; charset=utf-8 503 <p>Back soon")
 
+		r.apply(r.ruled(Rules{Page: []byte("\xff\xfe<\x00p\x00>\x00\xfc\x00")}, refusing("a")))
+		resp = must(c.send("/"))
+		expect(t, resp.Header.Get("Content-Type")+" "+summary(resp, nil), "text/html; charset=utf-8 503 <p>ü")
+
 		r.apply(r.ruled(rules, r.replica("b", func(w http.ResponseWriter, req *http.Request) {
 			w.Header().Set("Content-Type", "text"+req.URL.Path)
 			w.WriteHeader(http.StatusServiceUnavailable)

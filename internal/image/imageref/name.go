@@ -2,6 +2,7 @@ package imageref
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/swarm"
@@ -23,6 +24,16 @@ func Repository(image string) string {
 		return ""
 	}
 	return named.Name()
+}
+
+// Split returns an image's repository as it is written, and its tag or "". An invalid name is returned whole.
+func Split(image string) (repository, tag string) {
+	name, _, _ := strings.Cut(image, "@")
+	parts := reference.ReferenceRegexp.FindStringSubmatch(name)
+	if parts == nil {
+		return name, ""
+	}
+	return parts[1], parts[2]
 }
 
 // SameRegistry reports whether the images of two services come from one registry.

@@ -13,8 +13,8 @@ import (
 
 // SameTag reports whether the image of t has no digest, and the image of old has the same tag with a digest.
 func SameTag(t, old swarm.TaskSpec) bool {
-	tag, hasDigest := split(t)
-	oldTag, hadDigest := split(old)
+	tag, hasDigest := taggedName(t)
+	oldTag, hadDigest := taggedName(old)
 	return tag != "" && tag == oldTag && hadDigest && !hasDigest
 }
 
@@ -30,12 +30,12 @@ func SameDigest(t, old swarm.TaskSpec) bool {
 
 // HasDigest reports whether the image of t has a digest.
 func HasDigest(t swarm.TaskSpec) bool {
-	_, has := split(t)
+	_, has := taggedName(t)
 	return has
 }
 
-// split returns the image's name and tag, or "" if it has a digest and no tag, or is invalid.
-func split(t swarm.TaskSpec) (tag string, hasDigest bool) {
+// taggedName returns the image's name and tag, or "" if it has a digest and no tag, or is invalid.
+func taggedName(t swarm.TaskSpec) (tag string, hasDigest bool) {
 	if t.ContainerSpec == nil {
 		return "", false
 	}

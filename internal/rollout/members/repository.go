@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/image/imageref"
 )
 
 // Repository returns a container's image without its tag and digest, or "" if container is nil.
@@ -13,9 +14,6 @@ func Repository(container *swarm.ContainerSpec) string {
 	if container == nil {
 		return ""
 	}
-	name, _, _ := strings.Cut(container.Image, "@")
-	if colon := strings.LastIndex(name, ":"); colon > strings.LastIndex(name, "/") {
-		name = name[:colon]
-	}
+	name, _ := imageref.Split(container.Image)
 	return strings.TrimPrefix(name, cluster.ImageHost+"/")
 }

@@ -10,8 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/miniswarm/miniswarm/internal/base/textfile"
 )
 
 // The limits of one file. A stack of 2,000 services has 1 MiB and 30,000 lines.
@@ -66,10 +65,7 @@ func Text(data []byte) (string, error) {
 	if err := CheckSize(data); err != nil {
 		return "", err
 	}
-	decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	if err != nil {
-		return "", &Error{Text: err.Error()}
-	}
+	decoded := textfile.Decode(data)
 	text, number := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(decoded)), 0
 	for line := range strings.Lines(text) {
 		if number++; number > maxLines {

@@ -15,10 +15,8 @@ import (
 	"reflect"
 	"slices"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/textfile"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 )
 
@@ -74,7 +72,7 @@ func newReader(r io.Reader, limit int64) (*reader, error) {
 		}
 	}
 	r = http.MaxBytesReader(nil, io.NopCloser(r), limit)
-	r = transform.NewReader(r, unicode.BOMOverride(transform.Nop)) // editors and shells add a byte order mark
+	r = textfile.NewReader(r)
 	rd := &reader{lines: bufio.NewScanner(r), templates: make(map[int]*template)}
 	rd.lines.Buffer(nil, maxLine)
 	searched := 0 // so that a long line, which arrives in pieces, is searched once

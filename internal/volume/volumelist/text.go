@@ -8,6 +8,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 )
 
 // This file formats the entries of 'volume ls'. An entry is a volume, or a copy of it, on one node. Its Doubt says why
@@ -18,10 +19,7 @@ func Bytes(n int64) string {
 	if n == cluster.UnknownSize {
 		return "unknown"
 	}
-	if n < 1024 {
-		return fmt.Sprintf("%d B", n)
-	}
-	return units.CustomSize("%.1f %s", float64(n), 1024, []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"})
+	return humanize.Bytes(n)
 }
 
 // SizeText returns the size, with a tilde if it is rough.

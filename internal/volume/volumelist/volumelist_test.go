@@ -104,14 +104,14 @@ func TestList(t *testing.T) {
 		"the replica's node only": {
 			[]cluster.Object{up("a", "db"), down("b", "db"), service("pg", "db"),
 				running("pg", "db", "A"), ended("pg", "db", "B")},
-			"db a ~2.0 KiB [pg] current\ndb b (down) ~2.0 KiB [] current",
+			"db a ~2 KiB [pg] current\ndb b (down) ~2 KiB [] current",
 		},
-		"an idle job": {[]cluster.Object{up("a", "db"), service("dump", "db")}, "db a ~2.0 KiB [dump] current"},
+		"an idle job": {[]cluster.Object{up("a", "db"), service("dump", "db")}, "db a ~2 KiB [dump] current"},
 		"a template": {
 			[]cluster.Object{
 				up("a", "d1", "d2"), service("s", "d{{.Task.Slot}}"), running("s", "d{{.Task.Slot}}", "A"),
 			},
-			"d1 a ~2.0 KiB [s] current\nd2 a ~2.0 KiB [] current",
+			"d1 a ~2 KiB [s] current\nd2 a ~2 KiB [] current",
 		},
 		"an old node": {
 			[]cluster.Object{old, service("pg", "db"), running("pg", "db", "O")}, "db o (unknown) unknown [pg] current",
@@ -120,13 +120,13 @@ func TestList(t *testing.T) {
 			[]cluster.Object{
 				up("a", "db"), up("b", "db"), up("c"), moved(hourly), service("pg", "db"), ended("pg", "db", "A"),
 			},
-			"db b ~2.0 KiB [pg] current\n" +
-				"db c 1.0 KiB [] spare copy, taken 2 hours ago, schedule @hourly, overdue, last attempt failed\n" +
-				"db a ~2.0 KiB [] outdated, moved to b 3 hours ago",
+			"db b ~2 KiB [pg] current\n" +
+				"db c 1 KiB [] spare copy, taken 2 hours ago, schedule @hourly, overdue, last attempt failed\n" +
+				"db a ~2 KiB [] outdated, moved to b 3 hours ago",
 		},
 		"a move back": {
 			[]cluster.Object{up("a", "db"), up("b", "db"), moving},
-			"db b ~2.0 KiB [] current, moving to a (step: copy)\ndb a unknown [] arriving from b",
+			"db b ~2 KiB [] current, moving to a (step: copy)\ndb a unknown [] arriving from b",
 		},
 		"moved to a removed node": {[]cluster.Object{up("a"), moved()}, "db B (removed) unknown [] current"},
 		"deleted by hand":         {[]cluster.Object{up("a"), up("b"), moved()}, "db b (missing) unknown [] current"},
@@ -141,7 +141,7 @@ func TestUnreachableNodeKeepsItsReport(t *testing.T) {
 	l := Of(stateOf([]cluster.Object{up("a", "db")}).Snapshot(), now)
 	l.Complete(t.Context(), func(context.Context, string) (net.Conn, error) { return nil, errors.New("no session") },
 		volumereport.Query{})
-	if got, want := lines(l), "db a (no answer) ~2.0 KiB [] current"; got != want {
+	if got, want := lines(l), "db a (no answer) ~2 KiB [] current"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -334,7 +334,7 @@ func remove(t *testing.T, s *cluster.State, req RemoveRequest) (*cluster.Snapsho
 func TestStandbyCopyOutlivesItsSourceWithoutRenewals(t *testing.T) {
 	s := stateOf([]cluster.Object{up("a"), up("b", "db"), down("c"), moved(standby)})
 	_, err := remove(t, s, RemoveRequest{Nodes: []string{"b"}})
-	if got, want := lines(Of(s.Snapshot(), now)), "db c (down) 1.0 KiB [] spare copy, taken 2 hours ago"; got != want {
+	if got, want := lines(Of(s.Snapshot(), now)), "db c (down) 1 KiB [] spare copy, taken 2 hours ago"; got != want {
 		t.Fatalf("got %q, %v, want %q", got, err, want)
 	}
 	snap, err := remove(t, s, RemoveRequest{Standby: true, Force: true})

@@ -43,9 +43,9 @@ func TestVolumeFindings(t *testing.T) {
 		says    string
 	}{
 		{entries{withFree(50 << 30), copied(volumelist.Copy{})}, problems.Ok, "1 volume;"},
-		{entries{withFree(4 << 30)}, problems.Warning, "a has 4.0 GiB free of 100.0 GiB; it holds volume db (2.0 KiB)"},
-		{entries{withFree(1 << 20)}, problems.Failure, "1.0 MiB free"},
-		{entries{on("a", "pg"), on("b")}, problems.Warning, "a (2.0 KiB, used by pg), b (2.0 KiB)"},
+		{entries{withFree(4 << 30)}, problems.Warning, "a has 4 GiB free of 100 GiB; it holds volume db (2 KiB)"},
+		{entries{withFree(1 << 20)}, problems.Failure, "1 MiB free"},
+		{entries{on("a", "pg"), on("b")}, problems.Warning, "a (2 KiB, used by pg), b (2 KiB)"},
 		{entries{on("a", "pg"), on("b", "dump")}, problems.Warning, "on 2 nodes"},
 		{entries{on("a", "web"), on("b", "web"), on("c")}, problems.Ok, "1 volume;"},
 		{entries{on("a"), on("b")}, problems.Ok, "unused, and on several nodes"},

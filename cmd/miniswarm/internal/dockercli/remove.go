@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 	"github.com/miniswarm/miniswarm/internal/api/timeout"
+	"github.com/miniswarm/miniswarm/internal/base/humanize"
 	"github.com/miniswarm/miniswarm/internal/client/converge"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/client/deploy"
@@ -257,10 +258,4 @@ func keptVolumes(before, after []volumelist.Entry) (lines string) {
 	return lines
 }
 
-func firstFew(items []string) string {
-	const most = 6
-	if len(items) > most {
-		return fmt.Sprintf("%s, and %d more", strings.Join(items[:most], ", "), len(items)-most)
-	}
-	return strings.Join(items, ", ")
-}
+func firstFew(items []string) string { return humanize.FirstFew(items, 6) }
