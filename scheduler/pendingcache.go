@@ -17,14 +17,33 @@ type pendingKey struct {
 	eligible string
 }
 
-// pending is a group that fits nowhere, with the filters that exclude each node.
+// pending is a group that fits nowhere, with the filter that excludes each node.
 type pending struct {
 	requirements *requirements
 	// upTo is the number of changes that failed includes.
 	upTo uint64
 	// failed has the first filter that each node fails, by node number; filterNone for numbers without a node.
 	failed []Filter
-	count  filterCounts
+	// rejected counts the nodes that each filter excludes.
+	rejected filterCounts
+}
+
+// recheck runs the filters again for the node with a number, and reports whether the group now fits there. nd is nil
+// if no node has the number.
+func (p *pending) recheck(number int32, nd *node, needs *requirements) (fits bool) {
+	exists := nd != nil && nd.obj != nil
+	before, after := p.failed[number], filterNone
+	if exists {
+		after = needs.firstFailed(nd)
+	}
+	if before != filterNone {
+		p.rejected[before]--
+	}
+	if after != filterNone {
+		p.rejected[after]++
+	}
+	p.failed[number] = after
+	return exists && after == filterNone
 }
 
 // noteChange notes that something about the node has changed.
@@ -36,63 +55,49 @@ func (a *Accounts) noteChange(nd *node) {
 	a.changed++
 }
 
-// rememberPending remembers a group that fits nowhere, and counts the filters that exclude the nodes.
-func (a *Accounts) rememberPending(d *requirements, count *filterCounts) {
-	m := &pending{requirements: d, upTo: a.changed, failed: make([]Filter, len(a.byNumber))}
+// rememberPending remembers a group that fits nowhere, and counts the nodes that each filter excludes.
+func (a *Accounts) rememberPending(needs *requirements, rejected *filterCounts) {
+	group := &pending{requirements: needs, upTo: a.changed, failed: make([]Filter, len(a.byNumber))}
 	for _, nd := range a.sorted() {
-		m.recheck(d, nd)
+		group.recheck(nd.num, nd, needs)
 	}
-	*count = m.count
+	*rejected = group.rejected
 	if len(a.pending) >= maxPending {
 		clear(a.pending) // the groups that still wait are remembered again at their next try
 	}
 	if a.changes == nil {
 		a.changes = make([]int32, changeLog)
 	}
-	a.pending[d.key] = m
+	a.pending[needs.key] = group
 }
 
-// recheck computes the filter that excludes a node again.
-func (m *pending) recheck(d *requirements, nd *node) {
-	v := &m.failed[nd.num]
-	m.count[*v]--
-	if *v = filterNone; nd.obj != nil {
-		*v = d.firstFailed(nd)
+// stillPending reports whether the group is known to fit nowhere, and if so counts the nodes that each filter
+// excludes. If it returns false, the group must be tried.
+func (a *Accounts) stillPending(needs *requirements, rejected *filterCounts) bool {
+	group := a.pending[needs.key]
+	if group == nil {
+		return false
 	}
-	m.count[*v]++
-	m.count[filterNone] = 0
+	if !a.catchUp(group, needs) {
+		delete(a.pending, needs.key)
+		return false
+	}
+	*rejected = group.rejected
+	return true
 }
 
-// stillPending reports whether the group is known to fit nowhere, and counts the filters that exclude the nodes. If it
-// returns false, the group must be tried.
-func (a *Accounts) stillPending(d *requirements, count *filterCounts) bool {
-	m := a.pending[d.key]
-	if m == nil {
+// catchUp checks the nodes that have changed since the group's last try, and reports whether it still fits nowhere. It
+// also returns false if all nodes must be checked, or if that is cheaper.
+func (a *Accounts) catchUp(group *pending, needs *requirements) bool {
+	tooManyChanges := a.changed-group.upTo > uint64(min(changeLog, len(a.byNumber)))
+	if tooManyChanges || len(group.failed) != len(a.byNumber) || !group.requirements.equal(needs) {
 		return false
 	}
-	tooMany := a.changed-m.upTo > uint64(min(changeLog, len(a.byNumber)))
-	if tooMany || len(m.failed) != len(a.byNumber) || !m.requirements.equal(d) {
-		delete(a.pending, d.key)
-		return false
-	}
-	for ; m.upTo != a.changed; m.upTo++ {
-		num := a.changes[m.upTo%changeLog]
-		nd := a.byNumber[num]
-		switch {
-		case nd == nil:
-			m.count[m.failed[num]]--
-			m.failed[num] = filterNone
-			m.count[filterNone] = 0
-			continue
-		case nd.obj == nil:
-			m.recheck(d, nd)
-			continue
-		}
-		if m.recheck(d, nd); m.failed[num] == filterNone {
-			delete(a.pending, d.key)
+	for ; group.upTo != a.changed; group.upTo++ {
+		number := a.changes[group.upTo%changeLog]
+		if fits := group.recheck(number, a.byNumber[number], needs); fits {
 			return false
 		}
 	}
-	*count = m.count
 	return true
 }

@@ -71,7 +71,7 @@ func Run(ctx context.Context, env Env, opts Options, load Loader) error {
 	if err := d.load(ctx, load); err != nil {
 		return err
 	}
-	return explainChangedContent(d.run(ctx), d.stack, d.name)
+	return d.run(ctx)
 }
 
 // deployment is one run of "stack deploy".

@@ -82,7 +82,7 @@ func returnVolumes(ctx context.Context, cl client.APIClient, stack string, kept 
 	return returned, nil
 }
 
-// undoRestore undoes a way back that nobody has used.
+// undoRestore keeps a project that was restored, but never started, from starting beside the stack.
 func (d *deployment) undoRestore(ctx context.Context, p takeover.Plan) error {
 	if !p.UndoesRestore || d.DryRun {
 		return nil

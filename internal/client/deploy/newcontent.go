@@ -1,12 +1,10 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,14 +12,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
 // Docker cannot change the content of a secret or config. miniswarm stores changed content as a new version under the
 // same name. This file finds the secrets and configs of a deployment that need one, and writes it.
 
 // findNewContent takes from the problems of a check those that a new version of a secret or config solves, and returns
-// the others. With a daemon that knows no versions, all stay.
+// the others.
 func (d *deployment) findNewContent(ctx context.Context, problems []api.Problem) (left []api.Problem, err error) {
 	d.newContent = make(map[objectName]bool)
 	for _, p := range problems {
@@ -38,7 +35,7 @@ func (d *deployment) findNewContent(ctx context.Context, problems []api.Problem)
 			d.newContent[objectName{p.Kind, p.Name}] = true
 		case !refused || advice.ManagersTimedOut(err):
 			return nil, fmt.Errorf("cannot check %s %s: %w", p.Kind, p.Name, advice.FailedRead(err))
-		case refusal.Status == http.StatusNotFound: // the route, or the name in this spelling
+		case refusal.Status == http.StatusNotFound: // the name exists only in another spelling
 			left = append(left, p)
 		default:
 			left = append(left, api.Problem{Kind: p.Kind, Name: p.Name, Message: refusal.Message})
@@ -84,31 +81,4 @@ func (d *deployment) writeNewContent(ctx context.Context, kind, name string) err
 			kind, name, strings.Join(version.Outdated, ", "))
 	}
 	return nil
-}
-
-// changedContent matches the refusal to change the content of a secret or config: by the daemon, or by the check.
-var changedContent = regexp.MustCompile(
-	`(secret|config) (\S+)(?:: .*only updates to Labels are allowed| exists with other content)`,
-)
-
-// explainChangedContent adds what to do to the error of a deployment that would change the content of a secret or
-// config through a daemon that knows no versions.
-func explainChangedContent(err error, stack *compose.Stack, stackName string) error {
-	if err == nil {
-		return nil
-	}
-	m := changedContent.FindStringSubmatch(err.Error())
-	if m == nil {
-		return err
-	}
-	kind, name := m[1], m[2]
-	path := []string{kind + "s", stack.KeyOf(stackName, kind+"s", name), "name"}
-	written, where := cmp.Or(stack.RawValue(path...), name), stack.Position(path...)
-	step := fmt.Sprintf("Give the new content a new name in the Compose file, for example:\n    name: %s_${VERSION}",
-		written)
-	if strings.Contains(written, "$") {
-		step = fmt.Sprintf("Deploy with another value of the variable in its name, %q (%s).", written, where)
-	}
-	return advice.Add(err, "The cluster cannot store new content for %s %s under that name "+
-		"until miniswarm is upgraded on the managers.\n%s", kind, name, step)
 }

@@ -13,8 +13,11 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// This file orders and renews the ACME certificate of one domain name. The term (keeper.go) starts such jobs while this
-// manager leads. The thumbprint is the digest of the account key, with which proxies answer HTTP-01 challenges.
+// This file orders and renews the ACME certificate of one domain name. While this manager leads, keeper.go runs a job
+// for each name. The thumbprint is the digest of the account key, with which proxies answer HTTP-01 challenges.
+//
+// CAs limit failed attempts. So the leader first checks a name itself, in the precheck, and waits after a failure. The
+// wait ends early if the inputs of an attempt change: the settings, the account or the name's DNS records.
 
 // attemptTimeout bounds the work with the CA. An order that takes longer is continued by the next attempt.
 // The DNS challenge may spend three of these minutes waiting.
@@ -26,7 +29,7 @@ type job struct {
 	name, thumbprint string
 	settings         acmeSettings
 	awaitProxies     func(context.Context)
-	// cancel belongs to the term. It is set while run runs.
+	// cancel belongs to the keeper. It is set while run runs.
 	cancel context.CancelFunc
 
 	// These belong to run while it runs.
@@ -39,9 +42,10 @@ type job struct {
 	dnsRefused   bool // the CA has refused a DNS challenge since the last certificate
 }
 
+// dueAt returns when run has its next step to take.
 func (j *job) dueAt(c *cluster.Certificate, now time.Time) time.Time {
-	rest := now.Add(j.idleUntil.Sub(now)) // by the monotonic clock, in case the other one has been set
-	at := later(rest, earlier(wantedAt(c), c.AskAt))
+	idleUntil := now.Add(j.idleUntil.Sub(now)) // by the monotonic clock, in case the wall clock has been set
+	at := later(idleUntil, earlier(wantedAt(c), c.AskAt))
 	switch {
 	case c.Thumbprint == "":
 		return j.cleanUpAt
@@ -63,9 +67,8 @@ func (j *job) run(ctx context.Context) {
 	c, err := j.edit(ctx, func(*cluster.Certificate) {})
 	switch {
 	case err != nil:
-	case c.Thumbprint != j.thumbprint || j.thumbprint == "" || j.settings.email == "" ||
-		settingsOf(j.store.Snapshot()) != j.settings:
-		j.idleUntil = j.now().Add(storePause) // the term replaces this job
+	case j.isOutdated(c):
+		j.idleUntil = j.now().Add(storePause) // the keeper replaces this job
 	case j.now().Before(wantedAt(c)):
 		err = j.fetchRenewalInfo(ctx, c)
 	default:
@@ -79,6 +82,13 @@ func (j *job) run(ctx context.Context) {
 	}
 }
 
+// isOutdated reports whether the job lacks an account, or has another account or other settings than the cluster.
+func (j *job) isOutdated(c *cluster.Certificate) bool {
+	hasAccount := j.thumbprint != "" && j.settings.email != ""
+	return !hasAccount || c.Thumbprint != j.thumbprint || settingsOf(j.store.Snapshot()) != j.settings
+}
+
+// fetchRenewalInfo asks the CA when it wants the certificate to be renewed.
 func (j *job) fetchRenewalInfo(ctx context.Context, c *cluster.Certificate) error {
 	var info *acme.RenewalInfo
 	if leaf, err := parseLeaf(c.Chain); err == nil {
@@ -109,12 +119,12 @@ func (j *job) obtain(ctx context.Context, c *cluster.Certificate) error {
 	if err != nil || c.Thumbprint != j.thumbprint {
 		return err
 	}
-	circumstances := digest(j.settings, j.thumbprint, seen)
+	inputs := digest(j.settings, j.thumbprint, seen)
 	account := j.store.Snapshot().Issuer(j.settings.accountID())
 	if account == nil { // another job has given it up
 		return errNotStored
 	}
-	if at, now := attemptAt(c, account, circumstances), j.now(); now.Before(at) {
+	if at, now := attemptAt(c, account, inputs), j.now(); now.Before(at) {
 		pause := j.precheckInterval
 		if c.Ordering.Refusals > 3 { // nobody is waiting at a terminal any more
 			pause *= 4
@@ -122,12 +132,17 @@ func (j *job) obtain(ctx context.Context, c *cluster.Certificate) error {
 		j.idleUntil = now.Add(min(pause, at.Sub(now)))
 		return j.recheckZone(ctx, c)
 	}
+	return j.order(ctx, c, account, inputs)
+}
+
+// order makes one attempt. If that fails, it stores why, and when to try again.
+func (j *job) order(ctx context.Context, c *cluster.Certificate, account *cluster.Issuer, inputs string) error {
 	ca := j.connect()
 	defer ca.close()
 	attemptCtx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	a := &attempt{job: j, ca: ca}
-	err = a.run(attemptCtx, c, account)
+	err := a.run(attemptCtx, c, account)
 	if err == nil || ctx.Err() != nil || errors.Is(err, errNotStored) {
 		return err
 	}
@@ -137,7 +152,7 @@ func (j *job) obtain(ctx context.Context, c *cluster.Certificate) error {
 	f, ofDNS := a.failure(err, c.Ordering.Outages)
 	j.dnsRefused = j.dnsRefused || ofDNS && f.Code == codeRefused
 	c, err = j.edit(ctx, func(c *cluster.Certificate) {
-		backOff(c, f, circumstances, j.now())
+		backOff(c, f, inputs, j.now())
 		if ofDNS {
 			j.noteDNSProblem(c, f.problem)
 		}
@@ -149,7 +164,7 @@ func (j *job) obtain(ctx context.Context, c *cluster.Certificate) error {
 	return err
 }
 
-// recordPrecheck stores the result of the leader's own check.
+// recordPrecheck stores the result of the precheck. Ordering.Doubted is the stored name for when it began to fail.
 func recordPrecheck(c *cluster.Certificate, precheckProblem problem, now time.Time) {
 	if c.Thumbprint != "" && (precheckProblem.Code != "" || isPrecheckProblem(c.Problem)) {
 		c.Problem = precheckProblem

@@ -11,9 +11,9 @@ import (
 )
 
 // This file has the pure functions that decide when to renew an ACME certificate, and when to retry. A refusal is an
-// attempt that the CA rejected, and an outage any other failed one. Doubted is when the precheck, the leader's own test
-// of a name, first failed. The circumstances are a digest of the settings and DNS records: if they change, a retry may
-// come sooner. Ordering.Key is set while an order is under way.
+// attempt that the CA rejected, and an outage any other failed one. Ordering.Key is set while an order is under way.
+// job.go explains the precheck and the inputs. Ordering.Doubted stores when the former began to fail, and
+// Ordering.Circumstances the digest of the latter.
 
 // These limits stay below the rate limits of Let's Encrypt, which are in parentheses.
 const (
@@ -94,10 +94,10 @@ func allowedAt(c *cluster.Certificate, account *cluster.Issuer) (at time.Time) {
 }
 
 // attemptAt returns from when the CA may be asked for the certificate that c needs.
-func attemptAt(c *cluster.Certificate, account *cluster.Issuer, circumstances string) time.Time {
+func attemptAt(c *cluster.Certificate, account *cluster.Issuer, inputs string) time.Time {
 	o := c.Ordering
 	at := o.RetryAt
-	if circumstances != o.Circumstances {
+	if inputs != o.Circumstances {
 		at = o.Earliest
 	}
 	if o.Key != nil {
@@ -126,7 +126,7 @@ type failure struct {
 }
 
 // backOff notes a failure, and when to try again.
-func backOff(c *cluster.Certificate, f failure, circumstances string, now time.Time) {
+func backOff(c *cluster.Certificate, f failure, inputs string, now time.Time) {
 	o := &c.Ordering
 	var pause, least time.Duration
 	if f.Code == codeRefused {
@@ -147,7 +147,7 @@ func backOff(c *cluster.Certificate, f failure, circumstances string, now time.T
 	} else if !f.retryAfter.IsZero() {
 		least = max(least, min(f.retryAfter.Sub(now), longestPause(f.problem)))
 	}
-	o.Failure, o.Circumstances = f.problem, circumstances
+	o.Failure, o.Circumstances = f.problem, inputs
 	o.RetryAt, o.Earliest = now.Add(max(capPauseByExpiry(c, pause, least, now), least)), now.Add(least)
 }
 

@@ -99,7 +99,7 @@ func TestAnOrderAfterALongOutageGetsSeveralAttempts(t *testing.T) {
 }
 
 // A new leader takes another digest for changed records, and so for a reason to try again.
-func TestCircumstancesAreTheSameInEachProcess(t *testing.T) {
+func TestInputsAreTheSameInEachProcess(t *testing.T) {
 	addrs := []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}
 	const want = "false [192.0.2.1 2001:db8::1] [2001:db8::1]"
 	if got := fmt.Sprint(precheckResult{addrs: addrs, unreachable: addrs[1:]}); got != want {

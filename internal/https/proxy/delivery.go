@@ -5,14 +5,13 @@ import (
 	"errors"
 	"net/http"
 	"net/netip"
-	"syscall"
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/stream/upstream"
 )
 
-// This file implements the reverse proxy's retries. A round tries each replica at most once. A held request is waiting
-// for the replacement of a service's only replica (handover.go).
+// This file has the reverse proxy's retry loop. A held request is waiting for the replacement of a service's only
+// replica (handover.go).
 
 // betweenRounds is the pause before the replicas are tried again, after all have failed.
 const betweenRounds = 100 * time.Millisecond
@@ -30,14 +29,8 @@ type delivery struct {
 	user, password string           // once they were right
 	task           string           // of the last replica that was tried
 
-	tried       map[*replica]bool // has those that have failed; true if in this round
-	again       bool              // the first round is over
-	unanswered  bool              // the machine of the last replica has not responded
-	failures    int               // for which the request may be to blame
-	began       time.Time         // when it first failed or found no replica
-	timeoutFrom time.Time         // the start of its retry timeout: began, unless it was held
-	drainWait   time.Duration     // for which it was held while the old replica was still there
-	held        bool              // it has a place in Proxy.held
+	retries retries
+	held    bool // it has a place in Proxy.held
 }
 
 func (d *delivery) run(options upstream.Options) {
@@ -48,43 +41,18 @@ func (d *delivery) run(options upstream.Options) {
 	defer req.End()
 	defer d.release()
 	for {
-		// Each attempt takes the newest table.
-		rs, now := d.proxy.routes.Load(), time.Now()
-		s := rs.host(d.name)
-		route := s.route(d.path)
-		if route == nil || route.redirects {
-			d.noRoute()
+		rs, now := d.proxy.routes.Load(), time.Now() // each attempt takes the newest table
+		route := d.enter(req, rs)
+		if route == nil {
 			return
 		}
-		d.useHeaders(route)
-		if !d.admit(route.rules) { // a request that has waited must not bypass a restriction added meanwhile
-			return
-		}
-		if route.rules != nil && route.rules.Stopped {
+		if d.retries.timedOut(now, d.retryTimeout(rs, route)) {
+			route.noReplica.count(now.Sub(d.retries.began), true)
 			d.unavailable(route.rules)
 			return
-		}
-		if !d.stripPrefix(req, s, route) {
-			return
-		}
-		retryTimeout := d.proxy.limits.retryTimeout
-		if mayReturn := d.unanswered && len(route.members) > 0; mayReturn {
-			retryTimeout = max(retryTimeout, rs.downAfter)
-		}
-		// Replicas that were not tried yet get more time: a dead node may have had many.
-		if d.waited(now, retryTimeout) && d.again || d.waited(now, 4*retryTimeout) {
-			route.noReplica.count(now.Sub(d.began), true)
-			d.unavailable(route.rules)
-			return
-		}
-		to, late := route.choose(d.client, d.tried, now), false
-		// In a handover, a request that could not be repeated waits for the replacement, unless too many do.
-		isOverflow := !d.held && len(d.proxy.held) == cap(d.proxy.held)
-		if to == nil && (req.Repeatable() || !route.listed.Handover || isOverflow) {
-			to, late = route.chooseDraining(d.tried, now.Add(-d.proxy.limits.lastResort)), true
 		}
 		awaited := route.awaitsSuccessor(now, d.proxy.limits.handover)
-		if to == nil {
+		if to, late := d.choose(req, route, now); to == nil {
 			d.pause(rs, route)
 		} else if d.attempt(&exchange{
 			req: req, to: to, target: targetOf(d.r), resource: resourceOf(d.r, route.bySource), began: now,
@@ -92,18 +60,54 @@ func (d *delivery) run(options upstream.Options) {
 		}, awaited) {
 			return
 		}
-		if d.began.IsZero() {
-			d.began = time.Now()
-			d.timeoutFrom = d.began
-		}
+		d.retries.startTimeout(time.Now())
 		if awaited || d.held && route.listed.Handover {
 			d.hold(len(route.draining) > 0)
 		}
 	}
 }
 
-func (d *delivery) waited(now time.Time, limit time.Duration) bool {
-	return !d.timeoutFrom.IsZero() && now.Sub(d.timeoutFrom) >= limit
+// enter applies the rules of the request's route in a table. It returns nil if the client has got a response.
+func (d *delivery) enter(req *upstream.Request, rs *routes) *route {
+	host := rs.host(d.name)
+	route := host.route(d.path)
+	if route == nil || route.redirects {
+		d.noRoute()
+		return nil
+	}
+	d.useHeaders(route)
+	if !d.admit(route.rules) { // a request that has waited must not bypass a restriction added meanwhile
+		return nil
+	}
+	if route.rules != nil && route.rules.Stopped {
+		d.unavailable(route.rules)
+		return nil
+	}
+	if !d.stripPrefix(req, host, route) {
+		return nil
+	}
+	return route
+}
+
+// retryTimeout is longer while an unreachable machine may still return.
+func (d *delivery) retryTimeout(rs *routes, route *route) time.Duration {
+	if mayReturn := d.retries.unanswered && len(route.members) > 0; mayReturn {
+		return max(d.proxy.limits.retryTimeout, rs.downAfter)
+	}
+	return d.proxy.limits.retryTimeout
+}
+
+// choose returns the next replica of this round, or nil. late is set if the replica is draining.
+func (d *delivery) choose(req *upstream.Request, route *route, now time.Time) (to *replica, late bool) {
+	if to = route.choose(d.client, d.retries.tried, now); to != nil {
+		return to, false
+	}
+	// In a handover, a request that could not be repeated waits for the replacement, unless too many do.
+	isOverflow := !d.held && len(d.proxy.held) == cap(d.proxy.held)
+	if route.listed.Handover && !req.Repeatable() && !isOverflow {
+		return nil, false
+	}
+	return route.chooseDraining(d.retries.tried, now.Add(-d.proxy.limits.lastResort)), true
 }
 
 func (d *delivery) noRoute() {
@@ -115,13 +119,10 @@ func (d *delivery) pause(rs *routes, route *route) {
 	route.noReplica.open.Add(1)
 	defer route.noReplica.open.Add(-1)
 	wait := betweenRounds
-	if len(d.tried)+len(route.draining) == 0 && d.again {
-		wait = d.proxy.limits.retryTimeout - time.Since(d.timeoutFrom) // only a table can help
+	if len(d.retries.tried)+len(route.draining) == 0 && d.retries.pastFirstRound {
+		wait = d.proxy.limits.retryTimeout - time.Since(d.retries.timeoutFrom) // only a table can help
 	}
-	d.again = true
-	for r := range d.tried {
-		d.tried[r] = false
-	}
+	d.retries.nextRound()
 	select {
 	case <-time.After(wait):
 	case <-rs.replaced:
@@ -140,7 +141,7 @@ func (d *delivery) attempt(e *exchange, awaited bool) (done bool) {
 	e.track()
 	defer e.untrack()
 	ctx := d.r.Context() // has the first limit, see Serve
-	if d.again {
+	if d.retries.pastFirstRound {
 		ctx = context.WithValue(ctx, dialLimit{}, d.proxy.limits.redial)
 	}
 	err := req.Send(ctx, to.backend)
@@ -166,26 +167,25 @@ func (d *delivery) attempt(e *exchange, awaited bool) (done bool) {
 		upstream.Refuse(d.w, d.r, http.StatusBadRequest, err.Error())
 		return true
 	}
-	unsent := upstream.Unsent(err)
-	if log, _ := to.failures.Failed(began, ""); log {
-		d.proxy.log.Info("a replica failed a request", "domain", d.name, "replica", to.backend.Addr, "err", err)
-	}
-	if _, before := d.tried[to]; !before && !(unsent && (e.late || awaited)) { // one that stops or starts may refuse
-		e.count(took, true)
-	}
-	if d.tried == nil {
-		d.tried = map[*replica]bool{}
-	}
-	d.tried[to] = true
-	d.unanswered = upstream.Lost(err) || unsent && !errors.Is(err, syscall.ECONNREFUSED)
-	if unsent || upstream.Lost(err) {
-		to.unreachableAt.Store(new(time.Now()))
-	} else {
-		d.failures++
-	}
-	if unsent || req.Repeatable() && d.failures < upstream.MaxSends {
+	if d.mayRetry(e, err, took, awaited) {
 		return false
 	}
 	upstream.Refuse(d.w, d.r, http.StatusBadGateway, "the replica failed before it responded")
 	return true
+}
+
+// mayRetry records a replica's failure, and reports whether the request may be sent again.
+func (d *delivery) mayRetry(e *exchange, err error, took time.Duration, awaited bool) bool {
+	if log, _ := e.to.failures.Failed(e.began, ""); log {
+		d.proxy.log.Info("a replica failed a request", "domain", d.name, "replica", e.to.backend.Addr, "err", err)
+	}
+	unsent := upstream.Unsent(err)
+	isExpected := unsent && (e.late || awaited) // a replica that stops or starts may refuse
+	if _, failedBefore := d.retries.tried[e.to]; !failedBefore && !isExpected {
+		e.count(took, true)
+	}
+	if unreachable := d.retries.noteFailure(e.to, err); unreachable {
+		e.to.unreachableAt.Store(new(time.Now()))
+	}
+	return unsent || e.req.Repeatable() && d.retries.blamed < upstream.MaxSends
 }

@@ -3,8 +3,6 @@ package proxy
 import (
 	"reflect"
 	"time"
-
-	"github.com/miniswarm/miniswarm/internal/network/domain"
 )
 
 // This file avoids errors when replacing a single replica: the proxy holds requests, that is, keeps them waiting beyond
@@ -27,8 +25,7 @@ func sameForHandover(a, b Route) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// hold restarts the retry timeout of a request, up to the time limit for a handover. That limit is for the start of
-// the successor, so the time in which the old replica finishes its requests does not count.
+// hold restarts the retry timeout of a request, unless too many are held.
 func (d *delivery) hold(draining bool) {
 	if !d.held {
 		select {
@@ -38,11 +35,7 @@ func (d *delivery) hold(draining bool) {
 			return
 		}
 	}
-	waited, limits := time.Since(d.began), d.proxy.limits
-	if draining {
-		d.drainWait = min(waited, domain.FinishLimit)
-	}
-	d.timeoutFrom = d.began.Add(min(waited, d.drainWait+limits.handover-limits.retryTimeout))
+	d.retries.restartTimeout(time.Now(), draining, d.proxy.limits.retryTimeout, d.proxy.limits.handover)
 }
 
 // release lets another request be held.

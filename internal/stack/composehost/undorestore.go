@@ -31,7 +31,7 @@ func (h Host) restoredBy(ctx context.Context, project string) string {
 	return r.Stack
 }
 
-// undoRestore undoes the way back. It may be repeated.
+// undoRestore takes back what restore has given a project that has not started since. It may be repeated.
 func (h Host) undoRestore(ctx context.Context, req api.TakeOverRequest) error {
 	defer h.Records.lock(req.Stack)()
 	found, err := h.find(ctx, api.ComposeQuery{Names: []string{req.Project}})

@@ -51,7 +51,7 @@ type Plan struct {
 	Steps   api.TakeOverRequest
 	// Images has those that keep Compose's version, by the names of their services.
 	Images map[string]string
-	// UndoesRestore is set if the Steps only undo the way back. Removed has the networks that they remove.
+	// UndoesRestore is set if the Steps only undo the restore of a project. Removed has the networks that they remove.
 	UndoesRestore bool
 	Removed       []api.ComposeNetwork
 }

@@ -11,7 +11,7 @@
 //	internal/stack/replicastore/loans.go   moves the data of anonymous volumes to the replicas, and back
 //	takeover/networks.go                   decides which of the project's networks are removed
 //	composehost/record.go, restore.go      record what the takeover changes, and restore it after "stack rm --wait"
-//	takeover/wayback.go                    decides whether that is safe, and words the commands
+//	takeover/restore.go, wayback.go        decide whether that is safe, and word the commands
 //	composehost/undorestore.go             undoes it if the stack returns instead of Compose
 //	internal/client/deploy/goback.go       goes back after a removal, or a failure with --rollback-on-failure
 //

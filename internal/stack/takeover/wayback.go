@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
-
-	"github.com/docker/docker/api/types/container"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
+
+// This file words the commands with which users go back to Docker Compose.
 
 // WayBack returns the commands that undo a takeover.
 func WayBack(stack string, p api.ComposeProject) string {
@@ -19,7 +17,9 @@ func WayBack(stack string, p api.ComposeProject) string {
 		"If volumes have moved, move them back first.", stack, composeCommand(p, "start"))
 }
 
-// HowToStart says what to do with a project that was restored. A node of 0.9 restores "always" too.
+// HowToStart says what to do with a project that was restored.
+//
+// Stored by 0.9: a container that has got "restart: always" back.
 func HowToStart(p api.ComposeProject) string {
 	text := fmt.Sprintf("To go back to Docker Compose, run %s, with any other files and profiles that you use.",
 		composeCommand(p, "start"))
@@ -28,30 +28,6 @@ func HowToStart(p api.ComposeProject) string {
 			"deploy the stack again."
 	}
 	return text
-}
-
-// DormantPolicy returns the closest restart policy with which a stopped container stays stopped at a boot. The engine
-// then starts those with "always", those with "on-failure" and a nonzero exit code, and those with "unless-stopped"
-// that nobody has stopped, such as one that has failed to start.
-func DormantPolicy(policy container.RestartPolicy, state container.State) container.RestartPolicy {
-	hasFailedToStart := state.Error != ""
-	switch {
-	case hasFailedToStart, policy.IsOnFailure() && state.ExitCode != 0:
-		return container.RestartPolicy{Name: container.RestartPolicyDisabled}
-	case policy.IsAlways():
-		return container.RestartPolicy{Name: container.RestartPolicyUnlessStopped}
-	}
-	return policy
-}
-
-// HowToRestorePolicy is for a container whose restart policy stays off.
-func HowToRestorePolicy(c api.ComposeContainer, policy container.RestartPolicy) string {
-	value := string(policy.Name)
-	if policy.MaximumRetryCount > 0 {
-		value += fmt.Sprint(":", policy.MaximumRetryCount)
-	}
-	return fmt.Sprintf("The restart policy of container %s stays off, or it would start at the next boot. "+
-		"If you go back to it, run 'docker update --restart %s %[1]s'.", c.Name, value)
 }
 
 // HowToRecreate says what to do with a project that was not restored.
@@ -71,76 +47,4 @@ func composeCommand(p api.ComposeProject, command string) string {
 	}
 	return fmt.Sprintf("'docker compose%s %s' in %s on %s",
 		flags, command, cmp.Or(p.Dir, "the project's directory"), p.Node)
-}
-
-// CheckRestore returns an error if the project's containers would start beside the stack, or on outdated data.
-func CheckRestore(p api.ComposeProject, req ReturnRequest) error {
-	if len(req.Remaining) > 0 {
-		return fmt.Errorf("the stack still has service %s", req.Remaining[0])
-	}
-	if moved := req.MovedData(p.Containers...); len(moved) > 0 {
-		return fmt.Errorf("its data has moved to %s, so DO NOT start it yet; deploy the stack again, and bring back %s "+
-			"with 'miniswarm volume move'", req.Moved[moved[0]], strings.Join(moved, ", "))
-	}
-	for _, c := range p.Containers {
-		for _, m := range c.Mounts {
-			if m.Lent {
-				return fmt.Errorf("the anonymous volume %s of %s has not been returned yet", m.Target, c.Service)
-			}
-		}
-	}
-	return nil
-}
-
-// MovedData returns the containers' writable volumes that are on another node now.
-func (req ReturnRequest) MovedData(containers ...api.ComposeContainer) (moved []string) {
-	for _, c := range containers {
-		for _, m := range c.Mounts {
-			for _, volume := range volumesWith(req.Stack, m) {
-				if req.Moved[volume] != "" && !m.ReadOnly && !slices.Contains(moved, volume) {
-					moved = append(moved, volume)
-				}
-			}
-		}
-	}
-	return moved
-}
-
-// volumesWith returns the names under which the cluster may have moved a mount's data.
-func volumesWith(stack string, m api.ComposeMount) (names []string) {
-	if !path.IsAbs(m.Source) {
-		return []string{m.Source}
-	}
-	for _, dir := range hostdata.Enclosing(m.Source) {
-		names = append(names, hostdata.Name(stack, dir))
-	}
-	return names
-}
-
-// WritesData reports whether a container has a mount whose contents another image could have converted.
-func WritesData(c api.ComposeContainer) bool {
-	return slices.ContainsFunc(c.Mounts, func(m api.ComposeMount) bool {
-		if m.Anonymous {
-			return isLendable(m)
-		}
-		return !m.ReadOnly && !isSystemPath(m) && !isConfigFile(m)
-	})
-}
-
-// planUndoRestore lets a removed stack be deployed again without --take-over, if nobody has used the way back. It
-// returns the projects as they will be then.
-func (d *decider) planUndoRestore() []api.ComposeProject {
-	i := slices.IndexFunc(d.Projects, func(p api.ComposeProject) bool { return p.RestoredBy == d.Stack })
-	if d.Requested || i < 0 {
-		return d.Projects
-	}
-	projects := slices.Clone(d.Projects)
-	p := &projects[i]
-	d.UndoesRestore, d.Steps = true, api.TakeOverRequest{NodeID: p.NodeID, Project: p.Name}
-	d.planNetworks(*p)
-	p.Networks, p.Containers = nil, slices.Clone(p.Containers)
-	for i := range p.Containers {
-		p.Containers[i].StartsAtBoot = false
-	}
-	return projects
 }
