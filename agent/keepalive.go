@@ -27,7 +27,7 @@ func (a *Agent) StartKeepalives(ctx context.Context, managers []protocol.Manager
 			if err != nil {
 				a.log.Info("cannot announce the stop to a manager", "manager", m.Addr, "err", plainText(err),
 					"effect", "if it leads, it replaces this node's tasks after three heartbeat periods",
-					"todo", "nothing if that manager is stopped, or older than 0.9")
+					"todo", "nothing if that manager is stopped")
 			}
 		})
 	}

@@ -7,11 +7,11 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 root=/var/lib/miniswarm-releases
-commits=(16071de ab99e912 ad0ced6d 0a9e312a 9276f4d1 075d2c46 3b4cba4d 30e72a3a d2f4ce09)
+commits=(0a9e312a 9276f4d1 075d2c46 3b4cba4d 30e72a3a d2f4ce09)
 # The tests of test/e2e/gate.txt need the latest release, 0.9 for TestUpgradeCuresLargeRequests, and 0.6 for
 # TestDockerUser. make apps also needs 0.8.
 gate=("${commits[-1]}" 9276f4d1 3b4cba4d 30e72a3a)
-# From 0.5 on, a release reports its number with its commit.
+# A release reports its number with its commit.
 declare -A numbers=([0a9e312a]=0.5 [9276f4d1]=0.6 [075d2c46]=0.7 [3b4cba4d]=0.8 [30e72a3a]=0.9 [d2f4ce09]=0.10)
 
 die() {
@@ -27,7 +27,7 @@ build() (
 	trap 'rm -rf "$work"' EXIT
 	git archive "$commit" | tar -x -C "$work" ||
 		die "this clone lacks commit $commit; a shallow clone needs 'git fetch --unshallow'"
-	CGO_ENABLED=0 go -C "$work" build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=${numbers[$commit]:+${numbers[$commit]}+}$commit" \
+	CGO_ENABLED=0 go -C "$work" build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=${numbers[$commit]}+$commit" \
 		-o miniswarm ./cmd/miniswarm
 	mv "$work/miniswarm" "$root/$commit"
 )

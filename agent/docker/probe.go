@@ -103,7 +103,7 @@ func (c *Controller) unmet(ctx context.Context, expected []protocol.Expectation,
 		if !needsRequest(e) {
 			continue
 		}
-		e.Shared = e.Shared || e.Status == 0 // a node before 0.7 has followed no redirect for the baseline
+		e.Shared = e.Shared || e.Status == 0 // Stored by 0.6: a baseline for which no redirect was followed
 		if status := p.get(ctx, e, limit); !readiness.Meets(e, status) {
 			return shortfall{p.describe(e, status), true, status}
 		}

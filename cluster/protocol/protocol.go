@@ -70,7 +70,7 @@ type FromAgent struct {
 	Proxy     *ProxyStatus `json:",omitempty"`
 	Busy      *Busy        `json:",omitempty"`
 	// Left takes the place of the first Hello once the node has left the cluster and removed its containers. It is the
-	// Instance of its last session. The leader responds by closing the connection, as do those up to 0.9, which ignore it.
+	// Instance of its last session. The leader responds by closing the connection.
 	Left string `json:",omitempty"`
 }
 
@@ -103,9 +103,9 @@ type ToAgent struct {
 	// Heartbeat responds to a heartbeat at once. A leader that responds to the first one must respond to all. If the
 	// responses stop for several periods, the agent looks for another leader before its own node becomes DOWN.
 	Heartbeat *Heartbeat `json:",omitempty"`
-	// SendHeartbeat asks for an extra heartbeat at once. Agents up to 0.7 ignore it.
+	// SendHeartbeat asks for an extra heartbeat at once.
 	SendHeartbeat bool `json:",omitempty"`
-	// StreamLasts says that Stream outlasts the session. Agents up to 0.8 ignore it.
+	// StreamLasts says that Stream outlasts the session.
 	StreamLasts bool `json:",omitempty"`
 }
 
@@ -180,12 +180,12 @@ type Status struct {
 type TaskStatus struct {
 	ID     string
 	Status swarm.TaskStatus
-	// Details may be nil. Older agents send none, and older leaders ignore them.
+	// Details may be nil.
 	Details *cluster.StatusDetails `json:",omitempty"`
 	// ImplicitData has the paths of the anonymous volumes and writable files that the next task could take over. Nil
 	// changes nothing, while an empty list withdraws an earlier one.
 	ImplicitData []string `json:",omitzero"`
-	// WrittenData has those of the ImplicitData to which the replica has written. Nodes before 0.8 send none.
+	// WrittenData has those of the ImplicitData to which the replica has written.
 	WrittenData []string `json:",omitempty"`
 }
 
@@ -220,7 +220,7 @@ type Welcome struct {
 	Node            *cluster.Node
 	HeartbeatPeriod time.Duration
 	Managers        []ManagerAddr
-	// DownAfter is the least silence after which the leader marks a node as Down. Leaders up to 0.9 send none.
+	// DownAfter is the least silence after which the leader marks a node as Down.
 	DownAfter time.Duration `json:",omitempty"`
 	// ReconnectWindow is the time over which the agents of a large cluster spread their requests for new sessions.
 	ReconnectWindow time.Duration `json:",omitempty"`
@@ -256,8 +256,6 @@ type Assignments struct {
 	RemoveNetworks []string           `json:",omitempty"`
 	// Drained has the ids of unhealthy tasks to which no node opens connections any more.
 	Drained []string `json:",omitempty"`
-	// StaleData is how a leader of 0.7 orders the deletion of tasks' anonymous volumes. Later nodes ignore it.
-	StaleData []string `json:",omitempty"`
 	// HostData has the paths that the node must register as volumes. Nil changes nothing.
 	HostData []cluster.HostData `json:",omitzero"`
 	// VolumeHistory is for the machine to store. Nil changes nothing.

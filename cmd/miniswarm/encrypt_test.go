@@ -20,17 +20,8 @@ func TestEncryptionCheckTimesOut(t *testing.T) {
 	flags.Bool("encrypt", true, "")
 	ctx, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
-	err = confirmEncryption(ctx, cli.NewContext(cli.NewApp(), flags, nil), cl, false)
+	err = confirmEncryption(ctx, cli.NewContext(cli.NewApp(), flags, nil), cl)
 	if err == nil || !strings.Contains(err.Error(), "timed out waiting for its networks") {
 		t.Errorf("the error is %v", err)
-	}
-}
-
-func TestUnencryptedNetworkHasOneCause(t *testing.T) {
-	for _, existed := range []bool{false, true} {
-		text := notEncrypted("ingress", existed).Error()
-		if strings.Contains(text, "already existed") != existed || strings.Contains(text, "too old") == existed {
-			t.Errorf("the cluster existed: %v; %s", existed, text)
-		}
 	}
 }

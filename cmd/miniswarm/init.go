@@ -82,7 +82,7 @@ func runInit(ctx context.Context, e *cmdenv.Env, c *cli.Context) error {
 		if resumed, err := printResumed(ctx, e, cl); err != nil {
 			return err
 		} else if resumed {
-			return errors.Join(confirmEncryption(ctx, c, cl, true), confirmAutolock(ctx, c, cl))
+			return errors.Join(confirmEncryption(ctx, c, cl), confirmAutolock(ctx, c, cl))
 		}
 	}
 	req := swarm.InitRequest{
@@ -101,7 +101,7 @@ func runInit(ctx context.Context, e *cmdenv.Env, c *cli.Context) error {
 	if err != nil {
 		return cmdenv.WithAdvice(err, c)
 	}
-	if err := confirmEncryption(ctx, c, cl, req.ForceNewCluster); err != nil {
+	if err := confirmEncryption(ctx, c, cl); err != nil {
 		if req.AutoLockManagers {
 			return fmt.Errorf("%w\nAlso run 'miniswarm unlock-key' now and keep the key: a restart needs it", err)
 		}
@@ -213,8 +213,8 @@ func joinToken(sw swarm.Swarm, role swarm.NodeRole) string {
 }
 
 // confirmEncryption returns an error if init was asked to encrypt and the cluster does not. The cluster may have
-// existed before, and the daemon may be of a version that ignores the label.
-func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client, existed bool) error {
+// existed before.
+func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client) error {
 	if !c.Bool("encrypt") {
 		return nil
 	}
@@ -237,7 +237,9 @@ func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client, e
 			case len(n.Options) == 0: // the leader has yet to allocate the network
 				pending = true
 			case !cluster.AsksForEncryption(&swarm.Driver{Options: n.Options}):
-				return notEncrypted(n.Name, existed)
+				return fmt.Errorf("the network %q is not encrypted: the cluster already existed, "+
+					"and --encrypt applies only to a new one\n"+
+					"To replace the network with an encrypted one, see docs/encryption.md", n.Name)
 			}
 		}
 		if !pending {
@@ -245,15 +247,4 @@ func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client, e
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-}
-
-// notEncrypted returns the error for a network that 'init --encrypt' has not encrypted.
-func notEncrypted(name string, clusterExisted bool) error {
-	if clusterExisted {
-		return fmt.Errorf("the network %q is not encrypted: the cluster already existed, "+
-			"and --encrypt applies only to a new one\n"+
-			"To replace the network with an encrypted one, see docs/encryption.md", name)
-	}
-	return errors.New("the cluster was created without encryption: the running daemon is too old for --encrypt\n" +
-		"To start over, run 'miniswarm leave --force', upgrade and restart the daemon, then repeat this command")
 }

@@ -13,7 +13,7 @@ const (
 	// ServeGrant upgrades the connection to one on which only the grant's requests are served. ?key is the
 	// fingerprint in the line of authorized_keys.
 	ServeGrant Route = "POST /miniswarm/access/grants/{name}/serve"
-	// AsGrant precedes the path of a grant's request that a manager forwards. An older leader responds with 404.
+	// AsGrant precedes the path of a grant's request that a manager forwards.
 	AsGrant Route = " /miniswarm/access/as/{grant}/"
 )
 

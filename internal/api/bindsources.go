@@ -51,7 +51,7 @@ type NodeSources struct {
 	// Silent is set if the node has not responded. Otherwise it has all paths but the Missing ones.
 	Silent  bool     `json:",omitempty"`
 	Missing []string `json:",omitempty"`
-	// Kinds describes the paths that it has. A version before 0.7 gives none.
+	// Kinds describes the paths that it has.
 	Kinds map[string]PathKind `json:",omitempty"`
 	// Facts has more about them, from feature level 7.
 	Facts map[string]PathFacts `json:",omitempty"`

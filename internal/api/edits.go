@@ -28,7 +28,7 @@ const (
 // EditRequest asks a node whether it can apply a seed to its volume.
 type EditRequest struct {
 	Seed string
-	// Listing describes the version before it is uploaded. Commands of 0.6 send none.
+	// Listing describes the version before it is uploaded.
 	Listing Listing `json:",omitempty"`
 	// Deployed is set if a service has the version, so the node can fetch it, and may have tried to apply it.
 	Deployed bool `json:",omitempty"`

@@ -12,6 +12,6 @@ type NotifyRequest struct{ URL string }
 // NotifyResponse has the host of the URL, whose other parts are secret.
 type NotifyResponse struct {
 	Receiver string
-	// Form is the kind of receiver for which messages are written, such as "slack". Older leaders leave it out.
+	// Form is the kind of receiver for which messages are written, such as "slack".
 	Form string `json:",omitempty"`
 }

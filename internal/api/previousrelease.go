@@ -2,7 +2,13 @@ package api
 
 // A command of 0.10 takes a missing boolean for a leader that lacks a feature, and silently leaves out labels and
 // placement groups. So the leader still sends them. The release after 0.11 deletes this file and the fields that it
-// sets. It also deletes the query "losses" of [AnonymousData].
+// sets. It also deletes what else is only sent to 0.10, or only answered for it:
+//
+//   - the query "losses" of [AnonymousData],
+//   - the booleans LogStream, BackendChanges and ExposedReadiness of protocol.Hello,
+//   - Exact of domain.Probe,
+//   - ExportsTogether and Synchronizes of volumecopy.Info,
+//   - Kept of the log lines that the leader relays to a manager.
 
 // ForPreviousRelease returns the response with the booleans that a command of 0.10 needs.
 func (r CheckResponse) ForPreviousRelease() CheckResponse {

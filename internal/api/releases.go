@@ -95,8 +95,6 @@ type ReleaseReport struct {
 	Withheld []cluster.WithheldEdit `json:",omitempty"`
 	// Notes has the digests of all notes that apply, in the last report.
 	Notes []string `json:",omitempty"`
-	// Expected is sent by commands of 0.5. It counts only if the leader has no statuses of its own.
-	Expected map[string]int `json:",omitempty"`
 }
 
 // DomainResponse is what a visitor gets at a domain of a stack.

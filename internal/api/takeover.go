@@ -18,7 +18,7 @@ type ComposeQuery struct {
 	Dir   string
 	// TakeOver announces a takeover, so that the leader refuses it early if the caller or a node is unfit.
 	TakeOver bool
-	// Details asks for [ComposeDetails], in a takeover. A leader of 0.8, which would not wait for them, drops it.
+	// Details asks for [ComposeDetails], in a takeover.
 	Details bool `json:",omitempty"`
 	// Copied has the paths of the stack's configs and secrets. Compose copies some in, so they are no written data.
 	Copied []string `json:",omitempty"`

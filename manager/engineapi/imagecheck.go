@@ -27,7 +27,7 @@ func (s *Server) checkImage(c Manager, w http.ResponseWriter, r *http.Request) e
 }
 
 // loginForCheck returns the credentials for a private registry: the request's, or else those stored with the service in
-// the query. Clients before 0.6 do not send the service.
+// the query.
 func loginForCheck(c Manager, r *http.Request, image string) imagecheck.Login {
 	query := r.URL.Query()
 	login := imagecheck.Login{Auth: r.Header.Get(headerRegistryAuth), Uncertain: !query.Has("service")}

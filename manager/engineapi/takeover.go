@@ -40,7 +40,7 @@ const (
 func findCompose(c Manager, w http.ResponseWriter, r *http.Request, q api.ComposeQuery) error {
 	snap, err := readForStack(c, r)
 	if err == nil && q.TakeOver {
-		err = checkTakeOver(snap, r)
+		err = checkTakeOver(r)
 	}
 	if err != nil {
 		return err
@@ -94,16 +94,10 @@ func readForStack(c Manager, r *http.Request) (*cluster.Snapshot, error) {
 	return c.Read(r.Context())
 }
 
-func checkTakeOver(snap *cluster.Snapshot, r *http.Request) error {
+func checkTakeOver(r *http.Request) error {
 	if restricted(r) {
 		return apierror.NotGranted.Mark(apierror.New(http.StatusForbidden,
 			"deploy keys cannot use --take-over; ask an administrator to run this deployment"))
-	}
-	for n := range snap.Nodes() {
-		if !replicadata.AreNamedOn(n) {
-			return apierror.Conflict("--take-over needs miniswarm 0.8 or later on all nodes; upgrade %s",
-				snap.NodeName(n.ID))
-		}
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ import (
 const (
 	// composeStartTimeout includes a stop that is still going on, and the containers' health checks.
 	composeStartTimeout = 5 * time.Minute
-	// subnetTimeout is enough for a node of 0.8, which reports its routes only periodically.
+	// subnetTimeout is enough for a node's next periodic report of its routes.
 	subnetTimeout, subnetPoll = 25 * time.Second, 20 * time.Millisecond
 )
 

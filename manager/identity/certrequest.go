@@ -41,7 +41,7 @@ type IssueResponse struct {
 	Certificate string // PEM
 	NodeID      string
 	Role        Role
-	// LeaderAddr is the address that the leader advertises. Leaders up to 0.9 send none.
+	// LeaderAddr is the address that the leader advertises.
 	LeaderAddr string `json:",omitempty"`
 }
 

@@ -8,7 +8,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -65,11 +64,7 @@ func restrict(conn net.Conn, grant, key string) (*upgrade.Conn, error) {
 		return nil, fmt.Errorf("ask the daemon for the grant %s: %w", grant, err)
 	}
 	if refusal != nil {
-		if err = httpapi.ReadError(refusal, "the daemon"); apierror.NoSuchRoute.Caused(err) {
-			return nil, errors.New("this machine's daemon is too old for keys with restricted access; " +
-				"an administrator must upgrade and restart it")
-		}
-		return nil, err
+		return nil, httpapi.ReadError(refusal, "the daemon")
 	}
 	return stream, conn.SetDeadline(time.Time{})
 }

@@ -22,7 +22,6 @@ func TestNothingPassesWithoutAConfirmation(t *testing.T) {
 		status     int
 		body, want string
 	}{
-		{http.StatusNotFound, `{"message":"page not found"}`, "too old"},
 		{http.StatusNotFound, `{"message":"the cluster has no grant named ci"}`, "no grant named ci"},
 		{http.StatusOK, "", "200 OK"},
 	} {

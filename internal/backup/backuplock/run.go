@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
@@ -40,11 +39,6 @@ type Run struct {
 // Do waits for the turn, and keeps it while save runs. A backup is recorded if save returns no error.
 func (r Run) Do(ctx context.Context, save func() (api.SavedBackup, error)) error {
 	needed, err := r.await(ctx)
-	if apierror.NoSuchRoute.Caused(err) {
-		fmt.Fprintln(r.Messages, "Warning: a manager runs an older miniswarm, so the cluster will not record this backup.")
-		_, err = save()
-		return err
-	}
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package backuplock
 import (
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // world is a leader with the machines that ask it.
@@ -131,15 +129,11 @@ func TestOnlyANewBackupIsAReasonToSkip(t *testing.T) {
 func TestABackupThatIsNotRecordedSaysSo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
-		w.kill("old", apierror.NoSuchRoute.Mark(apierror.New(http.StatusNotFound, "page not found")))
-		if out, err := w.backUp(t.Context(), "old", succeed); err != nil || !strings.Contains(out, "will not record") {
-			t.Errorf("with an older leader: %q, %v", out, err)
-		}
 		out, err := w.backUp(t.Context(), "cut", func() error { w.kill("cut", errors.New("no leader")); return nil })
 		if err != nil || !strings.Contains(out, "has not recorded it: no leader") {
 			t.Errorf("without a leader at the end: %q, %v", out, err)
 		}
-		if _, err := w.backUp(t.Context(), "cut", succeed); err == nil || len(w.began) != 2 {
+		if _, err := w.backUp(t.Context(), "cut", succeed); err == nil || len(w.began) != 1 {
 			t.Errorf("without a leader at the start: %v began, %v", w.began, err)
 		}
 	})

@@ -186,7 +186,9 @@ func describeTask(ctx context.Context, cl client.APIClient, svc swarm.Service, t
 	return name + " is " + string(t.Status.State)
 }
 
-// taskError returns the error of a task. Nodes before 0.6 call exit code 0 non-zero if the task fails all the same.
+// taskError returns the error of a task.
+//
+// Stored by 0.5: exit code 0 is called non-zero if the task fails all the same.
 func taskError(t swarm.Task) string {
 	const cleanExit = "task: exit (0)"
 	text := strings.Replace(strings.TrimSpace(t.Status.Err), statuscode.NonZeroExit.Text(0), cleanExit, 1)

@@ -25,13 +25,7 @@ type ProbeDial = func(context.Context, netip.AddrPort) (net.Conn, error)
 // Probe returns for each domain the status that a visitor who passes its access restrictions would get from a proxy
 // with this table. The requests appear in neither the metrics nor the access log.
 func Probe(ctx context.Context, t Table, req domain.Probe, dial ProbeDial) []int {
-	statuses := probeAll(ctx, t, req, dial, openfiles.Own().Probes())
-	if !req.Exact {
-		for i, status := range statuses {
-			statuses[i] = outcome.AsHTTP(status)
-		}
-	}
-	return statuses
+	return probeAll(ctx, t, req, dial, openfiles.Own().Probes())
 }
 
 func probeAll(ctx context.Context, t Table, req domain.Probe, dial ProbeDial, atOnce int) []int {

@@ -126,7 +126,7 @@ func TestProbeOfAServerThatSpeaksOnlyGRPC(t *testing.T) {
 }
 
 func exactProbe(ctx context.Context, t Table, d cluster.Domain) int {
-	return Probe(ctx, t, domain.Probe{Domains: []cluster.Domain{d}, Exact: true}, nil)[0]
+	return Probe(ctx, t, domain.Probe{Domains: []cluster.Domain{d}}, nil)[0]
 }
 
 func TestAnOlderLeaderGetsOnlyHTTPStatuses(t *testing.T) {

@@ -14,9 +14,8 @@ const ProbePath = "/probe-domains"
 type Probe struct {
 	Domains []cluster.Domain
 	Limit   time.Duration
-	// Exact also allows the pseudo-statuses of package outcome, such as NoConnection. Leaders before 0.7 know only HTTP
-	// statuses.
+	// Exact is always set, for the previous release (internal/api/previousrelease.go).
 	Exact bool `json:",omitempty"`
-	// Handshake asks for a TLS handshake instead of a request. Nodes before 0.8 ignore it.
+	// Handshake asks for a TLS handshake instead of a request.
 	Handshake bool `json:",omitempty"`
 }

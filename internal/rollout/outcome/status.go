@@ -87,7 +87,7 @@ func Describe(status int) string {
 	return ""
 }
 
-// AsHTTP returns a status as versions before 0.7 expect it.
+// AsHTTP returns the HTTP status that stands for a pseudo-status, and any other status unchanged.
 func AsHTTP(status int) int {
 	switch status {
 	case GRPC, NoServerError:

@@ -67,7 +67,7 @@ func Observe(snap *cluster.Snapshot, svc *cluster.Service, next *cluster.Task, a
 		if err != nil {
 			continue
 		}
-		ok = ok || told || len(targets) > 0 // a node of 0.4 says nothing about exposed ports
+		ok = ok || told || len(targets) > 0
 		for _, got := range responses {
 			isOwn := slices.Contains(own, got.Target)
 			if !isOwn {

@@ -137,9 +137,6 @@ func obstacle(volume string, nodes []api.NodeSources) (why string) {
 		switch text, responded := n.Obstacles[volume]; {
 		case !slices.Contains(n.Volumes, volume):
 		case text != "":
-			if n.Edits == nil {
-				text += " (before 0.7, any write blocks edits; upgrade miniswarm there and on the managers)"
-			}
 			return fmt.Sprintf(wasEdited+"volume %s on %s keeps its files, because %s. %s",
 				volume, n.Name, text, WaysOut(volume))
 		case responded:

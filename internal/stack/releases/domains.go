@@ -20,7 +20,7 @@ import (
 // This file applies domain checks to a release: it fails if a domain responds with a worse HTTP status than expected.
 // The expected statuses come from probes before the deployment, and from earlier checks that have not passed yet.
 
-// brokenDomain begins the stored reason of a release, also from a command of 0.5. It serves as a code and must stay.
+// brokenDomain begins the stored reason of a release. It serves as a code and must stay.
 const brokenDomain = "the release has broken a domain: "
 
 // brokenPort takes its place for a published HTTP port.
@@ -113,18 +113,6 @@ func (s *Stack) leavesStopped() string {
 		}
 	}
 	return ""
-}
-
-// ofOwnDomains returns those of a client's statuses that are about the stack's domains.
-func (s *Stack) ofOwnDomains(statuses map[string]int) map[string]int {
-	own := make(map[string]int)
-	_, responses := s.Domains()
-	for _, a := range responses {
-		if status, ok := statuses[a.URL]; ok {
-			own[a.URL] = status
-		}
-	}
-	return own
 }
 
 // stillBroken describes a domain that is worse than a release expects, by [Stack.Before]. unchecked is set if a domain

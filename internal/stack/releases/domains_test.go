@@ -252,28 +252,6 @@ func TestAChangeByOtherCommandsIsComparedToo(t *testing.T) {
 	}
 }
 
-// In 0.5 the command probes the domains, and the leader does not.
-func TestAReleaseOfAnOlderCommandOrLeader(t *testing.T) {
-	for _, olderLeader := range []bool{false, true} {
-		for _, state := range []cluster.ReleaseState{cluster.ReleaseFailed, cluster.ReleaseInterrupted} {
-			s := newSite(t)
-			stack := s.stack()
-			if olderLeader {
-				stack.Before = nil
-			}
-			id := stack.Begin(api.BeginRequest{}, s.IDs()).ID
-			s.commit(stack.Txn())
-			s.write(php("gives404"))
-			s.send(id, api.ReleaseReport{State: state, Written: true, Expected: map[string]int{shopURL: 200}})
-			s.pass(120)
-			s.expectHistory("1 succeeded", "2 failed")
-			if _, responses := s.stack().Domains(); responses[0].Expected != 200 {
-				t.Errorf("the next command is told %+v", responses)
-			}
-		}
-	}
-}
-
 func TestRollbackPrefersAReleaseWhoseDomainsWereProbed(t *testing.T) {
 	for _, failures := range []int{1, Kept} {
 		s := newSite(t)

@@ -61,10 +61,6 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 			forgetLateFailure(r)
 			r.Withheld = s.addWithheld(r.Withheld, report.Withheld)
 			r.Notes = s.notesAfter(r, report)
-			// If a leader of 0.5 has begun the release, only its command knows the statuses.
-			if r.Expected == nil && report.Expected != nil {
-				r.Expected = s.expected(s.ofOwnDomains(report.Expected))
-			}
 			if r.State == cluster.ReleaseSucceeded && !report.Unchecked {
 				r.Expected = nil
 			}

@@ -34,8 +34,8 @@ func (d *decider) compare(s Service, replicas []api.ComposeContainer) {
 	for i, c := range replicas {
 		d.compareName(s, c, i+1)
 		if c.Details == nil {
-			d.warn("health, settings, written files and other writers are not checked, because %s or the leader is "+
-				"older than 0.9", d.Project.Node)
+			d.warn("health, settings, written files and other writers of %s are not checked, "+
+				"because %s has not reported them", c.Name, d.Project.Node)
 			continue
 		}
 		wanted := s.config(c.Details.ImageConfig)

@@ -125,7 +125,7 @@ func TestComparison(t *testing.T) {
 		"a lost name":   {[]change{onBridge("new")}, said, "blog-db-1 will not resolve on network proxy"},
 		"written files": {[]change{func(b *blog) { b.db.Details.Written = []string{"/data"} }}, said, "to /data"},
 		"a slow diff":   {[]change{func(b *blog) { b.db.Details.WrittenError = "late" }}, said, "docker diff blog-db-1"},
-		"an old node":   {[]change{func(b *blog) { b.db.Details = nil }}, said, "older than 0.9"},
+		"no details":    {[]change{func(b *blog) { b.db.Details = nil }}, said, "has not reported them"},
 		"a new port":    {[]change{func(b *blog) { b.web.Details.Ports = nil }}, said, "ports 80:0 instead of none"},
 		"a command":     {[]change{func(b *blog) { b.container("db").Args = []string{password} }}, said, "another command"},
 		"scaled":        {[]change{noAnonymous, scaled}, said, "1 replica instead of 2"},

@@ -112,7 +112,7 @@ func (d *decider) checkOtherNodes() {
 			err := fmt.Errorf(unknown, n.Name, d.Stack)
 			d.Refusals = append(d.Refusals, advice.Add(err, "Run 'miniswarm doctor', then deploy again."))
 		case slices.Contains(d.Skipped, n.Name):
-			d.warn(unknown+", because it is down or older than 0.8. If Compose does, run 'miniswarm stack rm %[2]s' now",
+			d.warn(unknown+", because it is down or too old. If Compose does, run 'miniswarm stack rm %[2]s' now",
 				n.Name, d.Stack)
 		}
 	}

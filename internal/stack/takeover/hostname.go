@@ -21,7 +21,7 @@ func (f Facts) Hostname(key string, plan Plan) string {
 		for _, c := range p.Containers {
 			isPredecessor := c.Service == key && f.isNew(c) && f.isSameProject(p)
 			if isPredecessor && slices.ContainsFunc(c.Mounts, isData) {
-				names = append(names, cmp.Or(c.Hostname, c.ID)) // a node of 0.8 reports only the id
+				names = append(names, cmp.Or(c.Hostname, c.ID))
 			}
 		}
 	}

@@ -111,11 +111,6 @@ func (f Forwarder) open(ctx context.Context, port uint16) (*upgrade.Conn, error)
 		return stream, nil
 	}
 	daemon.Close()
-	if refusal, ok := errors.AsType[*apierror.Error](err); ok && refusal.Status == http.StatusNotFound {
-		if again, _ := f.Choose(limited); again == task { // so it is not the task that is missing
-			err = errors.New("its node runs a miniswarm that is too old to forward ports; upgrade miniswarm there")
-		}
-	}
 	return nil, fmt.Errorf("task %s: %w", task, err)
 }
 

@@ -20,7 +20,7 @@ const (
 )
 
 // Handler is the node's side of 'service forward'. It connects to a port in a task's container, and relays the data
-// over the upgraded HTTP connection. It never responds with 404, which means that a node is too old to know the route.
+// over the upgraded HTTP connection. It never responds with 404, which a command of 0.10 takes for an old node.
 type Handler struct {
 	dial  func(ctx context.Context, task string, port uint16) (*net.TCPConn, error)
 	slots chan struct{}

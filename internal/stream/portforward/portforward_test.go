@@ -28,7 +28,7 @@ type rig struct {
 	failures chan error
 }
 
-func newRig(t *testing.T, oldNode bool) *rig {
+func newRig(t *testing.T) *rig {
 	r := &rig{t: t, failures: make(chan error, 10)}
 	r.task.Store("up")
 	var err error
@@ -39,14 +39,12 @@ func newRig(t *testing.T, oldNode bool) *rig {
 		t.Cleanup(func() { l.Close() })
 	}
 	mux := http.NewServeMux()
-	if !oldNode {
-		mux.Handle(Pattern, NewHandler(func(_ context.Context, task string, port uint16) (*net.TCPConn, error) {
-			if task != "up" {
-				return nil, fmt.Errorf("nothing listens on port %d", port)
-			}
-			return net.DialTCP("tcp", nil, r.replica.Addr().(*net.TCPAddr))
-		}))
-	}
+	mux.Handle(Pattern, NewHandler(func(_ context.Context, task string, port uint16) (*net.TCPConn, error) {
+		if task != "up" {
+			return nil, fmt.Errorf("nothing listens on port %d", port)
+		}
+		return net.DialTCP("tcp", nil, r.replica.Addr().(*net.TCPAddr))
+	}))
 	node := httptest.NewServer(mux)
 	t.Cleanup(node.Close)
 	manager := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(p *httputil.ProxyRequest) {
@@ -90,7 +88,7 @@ func (r *rig) refusal() string {
 }
 
 func TestEitherEndMayCloseItsHalfFirst(t *testing.T) {
-	r, data := newRig(t, false), bytes.Repeat([]byte("0123456789"), 300_000)
+	r, data := newRig(t), bytes.Repeat([]byte("0123456789"), 300_000)
 	for first := range 2 {
 		ends := r.connect()
 		for _, from := range []int{first, 1 - first} {
@@ -103,7 +101,7 @@ func TestEitherEndMayCloseItsHalfFirst(t *testing.T) {
 }
 
 func TestResetArrivesAndEndsNoOtherConnection(t *testing.T) {
-	r := newRig(t, false)
+	r := newRig(t)
 	other := r.connect()
 	for from := range 2 {
 		ends := r.connect()
@@ -119,19 +117,13 @@ func TestResetArrivesAndEndsNoOtherConnection(t *testing.T) {
 }
 
 func TestEachConnectionChoosesAgain(t *testing.T) {
-	r := newRig(t, false)
+	r := newRig(t)
 	r.task.Store("deaf")
 	if got, want := r.refusal(), "task deaf: nothing listens on port 5432"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	r.task.Store("up")
 	r.connect()
-}
-
-func TestOldNodeIsNamedAsSuch(t *testing.T) {
-	if got := newRig(t, true).refusal(); !strings.Contains(got, "too old") {
-		t.Error(got)
-	}
 }
 
 func TestParseMapping(t *testing.T) {

@@ -69,10 +69,8 @@ func (c Client) Import(ctx context.Context, node string, i Import, archive io.Re
 	defer p.Close()
 	req := Request{Op: OpImport, Paths: []HostPath{i.Host}, KeepOutsideLinks: i.KeepOutsideLinks}
 	req.ID, req.Volume, req.Replace = i.ID, i.Volume, i.Replace
-	if ready, err := p.ask(req, nil, nil); err != nil {
+	if _, err := p.ask(req, nil, nil); err != nil {
 		return Result{}, err
-	} else if i.Host.Path != "" && !ready.Info.Directory.Known {
-		return Result{}, &Refusal{node, TooOld, i.Host.TooOld()}
 	}
 	if err := p.Send(Request{Op: OpReceive}); err != nil {
 		return Result{}, err

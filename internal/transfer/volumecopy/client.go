@@ -92,8 +92,6 @@ func (c Client) open(ctx context.Context, node string) (_ *peer, err error) {
 		err = fmt.Errorf("the node did not answer: %w", cmp.Or(context.Cause(ctx), err))
 	case stream != nil:
 		return &peer{NewLink(ctx, conn, stream), node}, nil
-	case resp.StatusCode == http.StatusNotFound:
-		err = &Refusal{node, TooOld, "the node's version of miniswarm cannot copy volumes; upgrade it"}
 	default:
 		err = fmt.Errorf("the node answered %s", resp.Status)
 	}

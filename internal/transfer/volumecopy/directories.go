@@ -91,20 +91,6 @@ func (p HostPath) String() string {
 // KeptAs returns where a node keeps files that it has replaced at a time.
 func (p HostPath) KeptAs(time string) string { return p.Path + ".replaced-" + time }
 
-// TooOld explains why a node before 0.8 is refused.
-func (p HostPath) TooOld() string {
-	return "miniswarm is too old to transfer the " + p.String() + "; upgrade it to 0.8 or later"
-}
-
-// legacyDirectory returns the [Request.Directory] of a move. A node of 0.7 would take any path there for one that it
-// may delete.
-func (p HostPath) legacyDirectory() string {
-	if p.Created {
-		return p.Path
-	}
-	return ""
-}
-
 // DirectoryInfo is what a node says about a [HostPath].
 type DirectoryInfo struct {
 	// CannotLeave and CannotArrive say why the node cannot be the source or the target of a move, and what to do.
@@ -116,26 +102,22 @@ type DirectoryInfo struct {
 	EngineFree int64 `json:",omitempty"`
 	// KeptAs is where an import would keep the files that are there now, "" if it would keep none.
 	KeptAs string `json:",omitempty"`
-	// Uncopied has those of [HostPath.Mounts] whose files a copy of the path lacks. Nodes before 0.10 report none.
+	// Uncopied has those of [HostPath.Mounts] whose files a copy of the path lacks.
 	Uncopied []UncopiedMount `json:",omitempty"`
-	// Known is not set by an older node that has ignored the path in a request.
+	// Known is set if the request has named a path.
 	Known bool
 }
 
 // InspectPath is Inspect for host data. replace is the [Activation.Replace] with which data would arrive.
 func (c Client) InspectPath(ctx context.Context, node string, p HostPath, replace bool) (Info, error) {
 	a, err := c.call(ctx, node, Request{
-		Op: OpInspect, Activation: Activation{Volume: p.Volume, Replace: replace},
-		Paths: []HostPath{p}, Directory: p.legacyDirectory(),
+		Op: OpInspect, Activation: Activation{Volume: p.Volume, Replace: replace}, Paths: []HostPath{p},
 	})
-	if err == nil && p.Path != "" && !a.Info.Directory.Known {
-		a.Info.Unsupported = p.TooOld()
-	}
 	return a.Info, err
 }
 
 // RemoveOutdated is Remove for data that a move has left. It also deletes a directory that miniswarm created, unless
-// that may have another use, and reports whether it is gone. A node before 0.7 always keeps it.
+// that may have another use, and reports whether it is gone.
 func (c Client) RemoveOutdated(ctx context.Context, node, volume string) (directoryGone bool, err error) {
 	a, err := c.call(ctx, node, Request{Op: OpRemove, Activation: Activation{Volume: volume, Replace: true}})
 	return a.DirectoryGone, err

@@ -13,7 +13,7 @@ type Code string
 
 // The causes of refusals.
 const (
-	TooOld      Code = "too-old"      // the node's version cannot copy volumes
+	TooOld      Code = "too-old"      // the node's version does not know the request
 	Unsupported Code = "unsupported"  // see [Info.Unsupported]
 	NoVolume    Code = "no-volume"    // the source has no such volume
 	NoSpace     Code = "no-space"     // the disk is full, or would be

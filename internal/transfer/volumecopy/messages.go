@@ -55,10 +55,8 @@ type Info struct {
 	Linked []LinkedData `json:",omitempty"`
 	// Directory is set for a request that names one. The sizes and the free space are then those of that path.
 	Directory DirectoryInfo `json:",omitzero"`
-	// ExportsTogether says that the node's version knows [Export.With].
-	ExportsTogether bool `json:",omitempty"`
-	// Synchronizes says that it knows [Export.WaitAt]. So does the leader, because an older one drops this field.
-	Synchronizes bool `json:",omitempty"`
+	// ExportsTogether and Synchronizes are always set, for the previous release (internal/api/previousrelease.go).
+	ExportsTogether, Synchronizes bool `json:",omitempty"`
 }
 
 // User is a container that mounts a volume.

@@ -162,16 +162,11 @@ func (c Client) openRelay(ctx context.Context, t Transfer, req Request, progress
 	context.AfterFunc(target.ctx, func() { source.cancel(context.Cause(target.ctx)) })
 	r := &relay{source: source, target: target, progress: progress}
 	r.result.ID, req.ID, req.Volume, req.Replace, req.Op = t.ID, t.ID, t.Volume, t.Replace, OpSource
-	if req.Paths = []HostPath{t.Host}; !req.Standby {
-		req.Directory = t.Host.legacyDirectory()
-	}
+	req.Paths = []HostPath{t.Host}
 	a, err := source.ask(req, nil, nil)
 	if err == nil {
 		req.Op, req.Source, r.total = OpTarget, a.Info, a.Info.Data
-		a, err = target.ask(req, nil, nil)
-	}
-	if err == nil && t.Host.Path != "" && !a.Info.Directory.Known { // it would make an ordinary volume of the files
-		err = &Refusal{t.To, TooOld, t.Host.TooOld()}
+		_, err = target.ask(req, nil, nil)
 	}
 	if err != nil {
 		r.close()

@@ -67,8 +67,6 @@ type Request struct {
 	Unused bool `json:",omitempty"`
 	// Paths has the host data among the request's volumes.
 	Paths []HostPath `json:",omitempty"`
-	// Directory is how 0.7 names the path, which it can only do to move a directory that miniswarm created.
-	Directory string `json:",omitempty"`
 	// Source describes the source to the target.
 	Source Info `json:",omitzero"`
 	// Copy describes the copy that is committed.

@@ -110,7 +110,10 @@ func (c *conversation) activate() error {
 			return err
 		}
 	}
-	c.req.Paths, c.req.Directory = []volumecopy.HostPath{r.Host}, r.Directory
+	if r.Host.Path == "" && r.Directory != "" { // stored by 0.7, which moved only directories that it had created
+		r.Host.Volume, r.Host.Path, r.Host.Created = c.req.Volume, r.Directory, true
+	}
+	c.req.Paths = []volumecopy.HostPath{r.Host}
 	v, err := c.volume(c.ctx, c.req.Volume)
 	if err != nil {
 		return err

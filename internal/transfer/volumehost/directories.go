@@ -67,16 +67,13 @@ func (c *conversation) volume(ctx context.Context, name string) (volume, error) 
 }
 
 // hostPath returns what the request says about a volume's path.
-func (c *conversation) hostPath(name string) (p volumecopy.HostPath) {
+func (c *conversation) hostPath(name string) volumecopy.HostPath {
 	for _, p := range c.req.Paths {
 		if p.Volume == name {
 			return p
 		}
 	}
-	if c.req.Directory != "" {
-		p.Volume, p.Path, p.Created = name, c.req.Directory, true
-	}
-	return p
+	return volumecopy.HostPath{}
 }
 
 // at returns the volume with its data at a host path, or unchanged for none. A link gives way to its target.

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -304,8 +302,5 @@ func TestWhatCannotBeCopied(t *testing.T) {
 	w.refused(errOf(w.Inspect(t.Context(), "a", "../db")), volumecopy.NoVolume)
 	w.refused(errOf(w.Copy(t.Context(), volumecopy.Transfer{ID: "c", Volume: "db", From: "b", To: "a"}, nil)),
 		volumecopy.NoVolume)
-	old := httptest.NewServer(http.NotFoundHandler())
-	defer old.Close()
-	w.b.addr = old.Listener.Addr().String()
-	w.refused(errOf(w.Precopy(t.Context(), aToB("m"), nil)), volumecopy.TooOld)
+
 }

@@ -72,7 +72,7 @@ func (c *conversation) serveTarget() (err error) {
 			}
 			req.Copy.Origin = c.req.Source.Origin
 			r := record{Copy: req.Copy, Labels: c.req.Source.Labels, Whole: true}
-			r.Host, r.Directory = c.hostPath(c.req.Volume), c.req.Directory
+			r.Host = c.hostPath(c.req.Volume)
 			r.Ancestors, r.MayExpire = c.req.Source.Ancestors, c.req.Source.MayExpire
 			return a, c.commit(r, renews)
 		}

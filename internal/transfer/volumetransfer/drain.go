@@ -22,7 +22,7 @@ import (
 const maxReasons = 5
 
 // MoveAll begins to move the volumes that services use on a node, and chooses the targets.
-// The response includes the moves from the node that are going on already. Clients of every version repeat the request
+// The response includes the moves from the node that are going on already. Clients repeat the request
 // until it has no moves, so it fails only when all that is left cannot move.
 func (c *Coordinator) MoveAll(ctx context.Context, node string, dry bool) (response api.TransferPlans, err error) {
 	if n, _ := objects.FindLiveNode(c.cfg.Store.Snapshot(), strings.TrimSpace(node)); n != nil && !dry {

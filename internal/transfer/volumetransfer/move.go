@@ -215,7 +215,6 @@ func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string,
 		}
 	}
 	for _, u := range c.users {
-		p.noteOldSource(u, c.from)
 		if kind == cluster.TransferMove {
 			p.noteStayingPaths(c, u, to)
 		}

@@ -176,7 +176,7 @@ func (p *preflight) source(volume, ref string) (string, error) {
 		return from.ID, err
 	}
 	nodes := p.snap.VolumeNodes(volume)
-	// A failover in a cluster with nodes of 0.7 leaves data behind under the name of the current volume.
+	// Stored by 0.7: data that a failover has left behind under the name of the current volume.
 	isLeftBehind := func(node string) bool { return replicadata.IsLeftBehind(p.snap, volume, node) }
 	if current := slices.DeleteFunc(slices.Clone(nodes), isLeftBehind); len(current) > 0 {
 		nodes = current
@@ -189,7 +189,7 @@ func (p *preflight) source(volume, ref string) (string, error) {
 		return "", apierror.Conflict("several nodes have a volume %s (%s); choose the source with --from NODE",
 			volume, p.names(nodes))
 	}
-	for n := range p.snap.Nodes() { // a node may be too old to report the volume, or may not have done so yet
+	for n := range p.snap.Nodes() { // a node may not have reported the volume yet
 		if len(usersOf(p.snap, n.ID, []string{volume})) > 0 {
 			return n.ID, nil
 		}

@@ -46,8 +46,7 @@ func IsOnlyReplica(snap *cluster.Snapshot, t *cluster.Task) bool {
 	return true
 }
 
-// IsAssignedAlone reports whether a task, as a node got it, may be its service's only replica. An older leader does not
-// say otherwise.
+// IsAssignedAlone reports whether a task, as a node got it, may be its service's only replica.
 func IsAssignedAlone(t *cluster.Task) bool {
 	return t.Wanted() && t.Labels[LabelStart] != "" && t.Labels[LabelOneOfSeveral] == ""
 }

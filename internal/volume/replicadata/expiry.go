@@ -36,7 +36,7 @@ type Unused struct {
 	// For is counted while the node runs, and not by dates, so that a wrong clock cannot shorten it.
 	For  time.Duration
 	Size int64
-	// OnFullDisk is the last part of For in which the disk was always nearly full. A node of 0.9 does not count it.
+	// OnFullDisk is the last part of For in which the disk was always nearly full.
 	OnFullDisk time.Duration `json:",omitempty"`
 }
 

@@ -15,7 +15,7 @@ import (
 // This file explains when a replica's next task does not get all data of its replica volumes after an update or
 // rollback. The returned texts are clauses for the caller's warning.
 
-const staysOutdated = "as an outdated volume (on nodes from miniswarm 0.8 on)"
+const staysOutdated = "as an outdated volume"
 
 // IsReplicaVolume reports whether a mount is an anonymous volume or a writable uploaded file.
 func IsReplicaVolume(m mount.Mount) bool {

@@ -14,7 +14,6 @@ import (
 	"github.com/docker/cli/cli"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 )
@@ -109,9 +108,6 @@ func (r *replicaCLI) endCommand(ctx context.Context, sig string, outputEnded <-c
 	defer cancel()
 	path := api.TaskEngine.Path(r.task) + "/exec/" + *id + "/kill?signal=" + sig
 	if _, err := daemonclient.Do(ctx, r.Cli.Client(), http.MethodPost, path, nil); err != nil {
-		if apierror.NoSuchRoute.Caused(err) {
-			return errors.New("its node runs an older miniswarm, which cannot forward signals")
-		}
 		return fmt.Errorf("cannot send it SIG%s: %w", sig, err)
 	}
 	select {

@@ -149,7 +149,7 @@ func sampleNotes(stats *usage.Stats) (notes []string) {
 	}
 	if len(withoutSamples) > 0 && history.Seconds() > 3*stats.PeriodSeconds {
 		notes = append(notes, "No samples from "+simulate.List(withoutSamples)+
-			", so usage is unknown. A node sends none while it runs an older version of miniswarm.")
+			", so usage is unknown.")
 	}
 	return notes
 }

@@ -54,9 +54,7 @@ func (r *run) inspectGroup(ctx context.Context, group []archive.Volume) ([]archi
 			continue
 		}
 		info, err := r.inspectVolume(ctx, v)
-		// An older node does not say whether a volume that it cannot read is elsewhere.
-		unclear := info.Unsupported != "" && !info.ExportsTogether
-		isLocal := info.Exists && !info.Elsewhere && !unclear
+		isLocal := info.Exists && !info.Elsewhere
 		switch {
 		case apierror.NoSuchRoute.Caused(err):
 			return nil, nil, err
@@ -68,9 +66,6 @@ func (r *run) inspectGroup(ctx context.Context, group []archive.Volume) ([]archi
 		case info.Elsewhere && v.IsNamed() && !(info.OnDisk && r.plan.IsWritten(v)):
 			r.result.LeftOut = append(r.result.LeftOut, contents.Omit(v,
 				"it uses a host directory that no stack lists, NFS or another driver"))
-		case unclear:
-			r.omit(v, info.Unsupported+"; upgrade miniswarm on "+v.Node+
-				", so that backups can leave out what is not on its disk")
 		case info.Unsupported != "":
 			r.omit(v, info.Unsupported)
 		default:
@@ -113,18 +108,10 @@ func (r *run) batchesOf(group []archive.Volume, infos volumeInfos) [][]archive.V
 // there are several parts, why has the cause and the remedy.
 func split(group []archive.Volume, nodes map[string]volumecopy.Info) (parts [][]archive.Volume, why string) {
 	for _, onNode := range byNode(group) {
-		name, node := onNode[0].Node, nodes[onNode[0].NodeID]
-		switch {
-		case !node.Synchronizes:
-			why = name + " or the leader runs an older miniswarm; upgrade it"
-		case node.PausesForTransfer():
-			why = name + " has no space for a copy; free some space there"
+		if nodes[onNode[0].NodeID].PausesForTransfer() {
+			why = onNode[0].Node + " has no space for a copy; free some space there"
 		}
-		if node.ExportsTogether {
-			parts = append(parts, onNode)
-		} else {
-			parts = slices.AppendSeq(parts, slices.Chunk(onNode, 1))
-		}
+		parts = append(parts, onNode)
 	}
 	if why == "" && len(parts) > 1 {
 		parts = [][]archive.Volume{slices.Concat(parts...)}

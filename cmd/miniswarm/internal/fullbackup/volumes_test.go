@@ -35,13 +35,13 @@ func manager() http.Handler {
 	mux.HandleFunc(string(api.VolumeContents), func(w http.ResponseWriter, r *http.Request) {
 		name := r.PathValue("name")
 		name = strings.TrimPrefix(name, "declared-")
-		info := volumecopy.Info{
-			Exists: name != "gone", Elsewhere: name == "nfs", ExportsTogether: !strings.HasPrefix(name, "old"),
-			Synchronizes: !strings.HasPrefix(name, "old") && r.PathValue("id") != "v0.5",
-		}
+		info := volumecopy.Info{Exists: name != "gone", Elsewhere: name == "nfs"}
 		info.Bytes, info.Free = 1, volumecopy.Headroom+2 // space for copies of two volumes
+		if r.PathValue("id") == "full" {
+			info.Free = 0
+		}
 		info.Users = []volumecopy.User{{Running: true, Writes: !strings.HasPrefix(name, "static")}}
-		if name == "nfs" || name == "old-nfs" || name == "hidden" {
+		if name == "nfs" || name == "hidden" {
 			info.Unsupported = "it cannot be read"
 		}
 		if name == "down" || failsOnce(name, "electing") {
@@ -155,9 +155,7 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 			if o.Volume == "busy" && !strings.Contains(said.String(), "it did not keep still") {
 				t.Errorf("%s: no warning while reading: %s", groups, &said)
 			}
-			if missing = append(missing, o.Volume); strings.Contains(o.Why, "upgrade") {
-				missing = append(missing, "(upgrade)")
-			}
+			missing = append(missing, o.Volume)
 		}
 		inconsistent := len(checked.Inconsistent) > 0
 		text := fmt.Sprint(batches, names(checked.Volumes), missing, err, inconsistent)
@@ -177,19 +175,18 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		want   string
 	}{
 		{"db+log nfs web", Options{}, "[2 1] [db log web] [] <nil> false"},
-		{"db+old", Options{}, "[1 1] [db old] [] <nil> true"},
 		{"down@d gone+db hidden busy+log moved web", Options{},
 			"[1 2 1 1] [db web] [down gone hidden busy log moved] <nil> false"},
-		{"lost@lost old-nfs", Options{}, "[] [] [lost old-nfs (upgrade)] <nil> false"},
-		{"declared-db declared-nfs declared-old-nfs declared-gone declared-hidden", Options{},
+		{"lost@lost", Options{}, "[] [] [lost] <nil> false"},
+		{"declared-db declared-nfs declared-gone declared-hidden", Options{},
 			"[1] [declared-db] [declared-hidden] <nil> false"},
 		{"db1+db2@b+log1 web", Options{}, "[3 1] [db1 log1 db2 web] [] <nil> false"},
-		{"db1+db2@v0.5+log1", Options{}, "[2 1] [db1 log1 db2] [] <nil> true"},
+		{"db1+db2@full+log1", Options{}, "[2 1] [db1 log1 db2] [] <nil> true"},
 		{"db1+log1+wal1+db2@b", Options{}, "[3 1] [db1 log1 wal1 db2] [] <nil> true"},
 		{"db1+busy@b+moved@c+down@d+db2@e", Options{}, "[4] [db1 db2] [down busy moved] <nil> false"},
-		{"db1+db2@v0.5", Options{Command: "restic"}, "no backup"},
-		{"db1+db2@v0.5", Options{Command: "restic", KeepIncomplete: true}, "[1 1] [db1 db2] [] <nil> true"},
-		{"static1+static2@v0.5", Options{}, "[1 1] [static1 static2] [] <nil> false"},
+		{"db1+db2@full", Options{Command: "restic"}, "no backup"},
+		{"db1+db2@full", Options{Command: "restic", KeepIncomplete: true}, "[1 1] [db1 db2] [] <nil> true"},
+		{"static1+static2@full", Options{}, "[1 1] [static1 static2] [] <nil> false"},
 		{"electing db+early@b", Options{Command: "restic"}, "[1 2] [electing db early] [] <nil> false"},
 		{"web log+midway@b+db@c", Options{Command: "restic"}, "[1 3] [web log midway db] [] <nil> false " +
 			"volumes/log~retry/ volumes/midway~retry/"},
@@ -200,7 +197,7 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		{"db+/cut web", Options{Command: "restic"}, "no backup"},
 		{"/flapping web", Options{Command: "restic"}, "no backup"},
 		{"/busy+db web", Options{}, "[2 1] [web] [busy db] <nil> false"},
-		{"db+/dir@v0.5", Options{}, "[1 1] [db dir] [] <nil> true"},
+		{"db+/dir@full", Options{}, "[1 1] [db dir] [] <nil> true"},
 		{"busy+/dir", Options{Command: "restic"}, "no backup"},
 		{"flapping web", Options{}, "no backup"},
 		{"cut web", Options{}, "no backup"},

@@ -27,7 +27,7 @@ var errLeaderGone = errors.New("the leader, which passes on the log from the tas
 type relayedLine struct {
 	Line *protocol.LogMessage `json:",omitempty"`
 	End  *protocol.LogEnd     `json:",omitempty"`
-	// Kept comes with End if the leader has understood a request for retained logs.
+	// Kept comes with the End of retained logs, for the previous release (internal/api/previousrelease.go).
 	Kept bool `json:",omitempty"`
 }
 
@@ -88,21 +88,19 @@ func readTask(
 	defer resp.Body.Close()
 	switch resp.StatusCode {
 	case http.StatusOK:
-		return readRelayed(json.NewDecoder(resp.Body), req.Kept != nil, each)
+		return readRelayed(json.NewDecoder(resp.Body), each)
 	case http.StatusMisdirectedRequest:
 		return errLeaderGone
 	}
 	return httpapi.ReadError(resp, "the leader")
 }
 
-func readRelayed(dec *json.Decoder, retained bool, each func(protocol.LogMessage) error) error {
+func readRelayed(dec *json.Decoder, each func(protocol.LogMessage) error) error {
 	for {
 		var d relayedLine
 		switch err := dec.Decode(&d); {
 		case err != nil:
 			return fmt.Errorf("%w: %w", errLeaderGone, err)
-		case d.End != nil && retained && !d.Kept:
-			return nil // an older leader has looked for a task
 		case d.End != nil && d.End.Err != "":
 			return errors.New(d.End.Err)
 		case d.End != nil:

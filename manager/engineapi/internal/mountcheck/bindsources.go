@@ -67,7 +67,7 @@ func BindSources(
 			})
 		}
 	}
-	_ = g.Wait() // see bindCheckTimeout; nodes of earlier releases do not respond either
+	_ = g.Wait() // see bindCheckTimeout
 	for i, spec := range services {
 		for _, m := range bindMounts(spec) {
 			var lacking []string

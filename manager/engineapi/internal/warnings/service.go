@@ -36,7 +36,7 @@ const (
 	stoppedFirstWarning = "an old replica stopped before its replacement started, because no node had the memory for " +
 		"both; for start-first updates, add memory or run fewer replicas"
 	uncheckedWarning = "its update continued unchecked: a new replica was not compared with the old ones, because a " +
-		"node did not answer or runs an earlier version of miniswarm; make sure that the service works"
+		"node did not answer; make sure that the service works"
 )
 
 // Manager is what the warnings need of the leader.
@@ -115,7 +115,7 @@ func ForService(
 			return err
 		})
 	}
-	_ = g.Wait() // see warningsTimeout; nodes of earlier releases do not respond either
+	_ = g.Wait() // see warningsTimeout
 	running := 0
 	for t := range snap.TasksOfService(svc.ID) {
 		if t.Running() {
