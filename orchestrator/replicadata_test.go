@@ -70,6 +70,31 @@ func TestAReplicaPrefersItsReplicaVolumes(t *testing.T) {
 	}
 }
 
+// A worker of 0.7 reports no writes, and gets no new tasks until it is upgraded.
+func TestASingleReplicaWaitsForAWorkerThatReportsNoWrites(t *testing.T) {
+	for script, before := range map[string]string{"fail db.1": "", "service db image=app:2": "n2"} {
+		s, holder := simWithReplicaVolumes(t, "deployed", "true")
+		task := *s.state.Snapshot().Task(holder)
+		task.Labels = replicadata.WithPaths(nil, []string{"/data"}, nil)
+		s.commit(cluster.UpdateOf(&task))
+		setLevel := func(level cluster.FeatureLevel) {
+			n := *s.state.Snapshot().Node("n2")
+			n.Description.Engine.EngineVersion = "28.5"
+			n.Description = cluster.WithFeatureLevel(n.Description, level)
+			s.commit(cluster.UpdateOf(&n))
+		}
+		setLevel(6)
+		s.runScript(script)
+		if s.run(time.Hour); s.runsOn("db") != before {
+			t.Errorf("%s, before the upgrade:\n%s", script, s.table("db"))
+		}
+		setLevel(cluster.CurrentFeatureLevel)
+		if s.run(time.Minute); s.runsOn("db") != "n2" || s.state.Snapshot().Task(holder).Running() {
+			t.Errorf("%s, after the upgrade:\n%s", script, s.table("db"))
+		}
+	}
+}
+
 // The replica in slot 2 is the only one, so scaling up fills the lower slot 1.
 func TestScalingUpAndDownKeepsTheReplicaThatWasSingle(t *testing.T) {
 	const leaveSlot1 = "service db replicas=2;run 1m;crash db;fail db.1;" +

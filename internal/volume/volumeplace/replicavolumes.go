@@ -49,12 +49,22 @@ func (v volume) pins(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task
 	switch {
 	case v.kind == named:
 		return Stays(s)
-	case !v.hasData || !replicadata.Waits(snap, s):
+	case !v.mayHaveData(snap, t) || !replicadata.Waits(snap, s):
 		return false // host data is pinned by a placement group
 	case gaveUp(t) && t.NodeID == "":
 		return slices.ContainsFunc(snap.VolumeNodes(v.name), func(id string) bool { return !isAway(snap.Node(id)) })
 	}
 	return true
+}
+
+// mayHaveData reports whether a replica volume is worth waiting for.
+//
+// Stored by 0.7: tasks list no writes. Their node gets no new tasks until it is upgraded, so without a pin a crash
+// would start the replica elsewhere, and the node would delete the data.
+func (v volume) mayHaveData(snap *cluster.Snapshot, t *cluster.Task) bool {
+	home := snap.Node(replicadata.Home(t))
+	isUnreported := v.kind == ofReplica && !isAway(home) && !replicadata.AreNamedOn(home)
+	return v.hasData || isUnreported
 }
 
 // isAway reports whether a node is removed, down or drained.
