@@ -9,11 +9,11 @@ import (
 // A service's baseline records the ports on which its last good version listened, and how its domains responded. The
 // leader sends it to agents as a list of expectations, which a new task must meet to count as ready.
 
-// PathReadiness is a prefix on a stream to an agent. The leader posts a list of [Target] to it, with the id of a
-// task, and gets a [Response] for each. A GET returns an [Expectation] for each exposed port on which the task listens.
+// PathReadiness is a prefix on a stream to an agent. A GET with the id of a task returns an [Expectation] for each
+// exposed port on which the task listens.
 const PathReadiness = "/readiness/"
 
-// PathProbe is like [PathReadiness], but takes a list of [Expectation], and returns it with the observed results.
+// PathProbe takes the id of a task and a list of [Expectation], and returns it with the observed results.
 // The optional query parameter "limit" is a duration that shortens its requests.
 const PathProbe = "/probe/"
 

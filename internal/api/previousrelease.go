@@ -6,6 +6,9 @@ package api
 //
 //   - the query "losses" of [AnonymousData],
 //   - the booleans LogStream, BackendChanges and ExposedReadiness of protocol.Hello,
+//   - WireGuard of protocol.JoinRequest, and Key of protocol.Mesh,
+//   - the suffix "exposes" of status messages,
+//   - replicadata.WaitsByDefault,
 //   - Exact of domain.Probe,
 //   - ExportsTogether and Synchronizes of volumecopy.Info,
 //   - Kept of the log lines that the leader relays to a manager.

@@ -22,7 +22,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/takeover"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/internal/transfer/volumecopy"
-	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 )
 
@@ -237,7 +236,7 @@ func askComposeHosts[T any](
 }
 
 func canFindCompose(n *cluster.Node) bool {
-	return n.Status.State == swarm.NodeStateReady && !n.EngineGone() && replicadata.AreNamedOn(n)
+	return n.Status.State == swarm.NodeStateReady && !n.EngineGone() && !n.TooOld()
 }
 
 // nodeStatus returns the status of a node's refusal, and 0 for other errors.

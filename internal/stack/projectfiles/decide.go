@@ -126,16 +126,10 @@ func (x *decider) decide(b *bind) decision {
 	if len(at.lack) == 0 && !wasSent {
 		return decision{}
 	}
-	var d decision
 	if isData {
-		d = x.decideData(b, at)
-	} else {
-		d = x.decideContent(b, at)
+		return x.decideData(b, at)
 	}
-	switch {
-	case d.fate == stays || wasSent:
-	}
-	return d
+	return x.decideContent(b, at)
 }
 
 // decideContent decides for a file or a read-only directory that some node lacks.

@@ -142,7 +142,8 @@ func obstacle(volume string, nodes []api.NodeSources) (why string) {
 		case responded:
 			arrives = true
 		case n.Silent:
-			why = fmt.Sprintf(mayBeEdited+"%s has volume %s, and is not responding; deploy when it is back",
+			why = fmt.Sprintf(mayBeEdited+"%s has volume %s, and is not responding or too old; "+
+				"deploy when 'miniswarm doctor' no longer names it",
 				n.Name, volume)
 		default:
 			return fmt.Sprintf(mayBeEdited+"%s does not report whether a task has changed volume %s; "+

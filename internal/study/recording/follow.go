@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/simulate"
 )
@@ -31,8 +30,6 @@ const (
 var (
 	errStreamEnded = errors.New("the connection to the leader was closed")
 	errSilent      = errors.New("the manager or the leader is not responding")
-	errOldDaemon   = errors.New("this manager or the leader cannot stream its decisions: upgrade miniswarm " +
-		"on the managers")
 )
 
 // Follow yields the frames of a live cluster until ctx ends. It yields an error whenever the stream breaks or cannot be
@@ -121,9 +118,7 @@ func keepIndexes(managers, before []simulate.Manager) {
 // stream yields the frames of one connection, and returns why it has ended.
 func (f *follower) stream(ctx context.Context, open Opener, path, key string) error {
 	body, err := open(ctx, path, http.Header{HeaderKey: {key}, HeaderKeepAlive: {"true"}})
-	if apierror.NoSuchRoute.Caused(err) {
-		return errOldDaemon
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	defer body.Close()

@@ -62,8 +62,7 @@ func Autoscaling(
 			hindered = append(hindered, problems.Warn(check, hint, "%s %s", s.Spec.Name, d))
 		case len(others) == maxServices:
 		case d.Code == autoscale.NoSamples:
-			others = append(others, problems.Note(check, "%s %s; nodes with an older miniswarm report no metrics",
-				s.Spec.Name, d))
+			others = append(others, problems.Note(check, "%s %s", s.Spec.Name, d))
 		default:
 			others = append(others, problems.Pass(check, "%s %s", s.Spec.Name, d))
 		}

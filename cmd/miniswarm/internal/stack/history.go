@@ -46,8 +46,8 @@ func HistoryCommand(dc CLI) *cobra.Command {
 				return err
 			}
 			if len(stack.Releases) == 0 {
-				fmt.Fprintf(dc.Err(), "Stack %s has no history yet: it begins with the next 'miniswarm stack deploy', "+
-					"if no manager runs an older miniswarm.\n", stack.Name)
+				fmt.Fprintf(dc.Err(), "Stack %s has no history yet: it begins with the next 'miniswarm stack deploy'.\n",
+					stack.Name)
 			}
 			return printHistory(dc, stack.Releases, format, noTrunc)
 		},
