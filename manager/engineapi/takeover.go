@@ -39,7 +39,7 @@ const (
 func findCompose(c Manager, w http.ResponseWriter, r *http.Request, q api.ComposeQuery) error {
 	snap, err := readForStack(c, r)
 	if err == nil && q.TakeOver {
-		err = checkTakeOver(r)
+		err = checkTakeOver(snap, r)
 	}
 	if err != nil {
 		return err
@@ -93,10 +93,15 @@ func readForStack(c Manager, r *http.Request) (*cluster.Snapshot, error) {
 	return c.Read(r.Context())
 }
 
-func checkTakeOver(r *http.Request) error {
+func checkTakeOver(snap *cluster.Snapshot, r *http.Request) error {
 	if restricted(r) {
 		return apierror.NotGranted.Mark(apierror.New(http.StatusForbidden,
 			"deploy keys cannot use --take-over; ask an administrator to run this deployment"))
+	}
+	for n := range snap.Nodes() {
+		if n.TooOld() { // it may run the project, and cannot be asked
+			return apierror.Conflict("miniswarm on %s is too old for --take-over; upgrade it first", n.Name())
+		}
 	}
 	return nil
 }

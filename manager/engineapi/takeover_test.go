@@ -14,7 +14,8 @@ func TestTakeOverNeedsAnAdministratorAndNewNodes(t *testing.T) {
 	t.Parallel()
 	w, key := withNeighbours(t)
 	old := aNode("old", "old")
-	old.Description = cluster.WithFeatureLevel(old.Description, cluster.BaseFeatureLevel)
+	old.Description = cluster.WithFeatureLevel(old.Description, cluster.MinFeatureLevel-1)
+	old.Description.Engine.EngineVersion = "28.5"
 	w.control.put(t, old)
 	find := api.FindCompose.URL(nil, "shop")
 	got := must[api.ComposeResponse](key, 200, "POST", find, api.ComposeQuery{})

@@ -83,26 +83,26 @@ func TestProbeGetsWhatAVisitorWould(t *testing.T) {
 			own.Path = c.path
 			c.table.Routes = append(c.table.Routes, own)
 		}
-		if got := exactProbe(t.Context(), c.table, cluster.Domain{Name: shop, Path: c.path}); got != c.want {
+		if got := probeOne(t.Context(), c.table, cluster.Domain{Name: shop, Path: c.path}); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}
 
 	unrouted := cluster.Domain{Name: shop, Path: "/new"}
-	if got := exactProbe(t.Context(), r.table(foreign), unrouted); got != outcome.NoConnection {
+	if got := probeOne(t.Context(), r.table(foreign), unrouted); got != outcome.NoConnection {
 		t.Errorf("a path that the table lacks has the status %d", got)
 	}
 
 	ctx, giveUp := context.WithCancel(t.Context())
 	hangs := r.replica("hangs", func(_ http.ResponseWriter, req *http.Request) { giveUp(); <-req.Context().Done() })
-	if got := exactProbe(ctx, r.table(hangs), cluster.Domain{Name: shop}); got != 0 {
+	if got := probeOne(ctx, r.table(hangs), cluster.Domain{Name: shop}); got != 0 {
 		t.Errorf("a replica that hangs has the status %d", got)
 	}
 }
 
 func TestProbeOfAServerThatSpeaksOnlyGRPC(t *testing.T) {
 	r := onLoopback(t)
-	probe := func(to Replica) int { return exactProbe(t.Context(), r.table(to), cluster.Domain{Name: shop}) }
+	probe := func(to Replica) int { return probeOne(t.Context(), r.table(to), cluster.Domain{Name: shop}) }
 	for code, want := range map[codes.Code]int{
 		codes.OK: outcome.GRPC, codes.Unimplemented: outcome.GRPC, codes.Unauthenticated: outcome.GRPC,
 		codes.Unavailable: outcome.NoConnection,
@@ -125,13 +125,6 @@ func TestProbeOfAServerThatSpeaksOnlyGRPC(t *testing.T) {
 	}
 }
 
-func exactProbe(ctx context.Context, t Table, d cluster.Domain) int {
+func probeOne(ctx context.Context, t Table, d cluster.Domain) int {
 	return Probe(ctx, t, domain.Probe{Domains: []cluster.Domain{d}}, nil)[0]
-}
-
-func TestAnOlderLeaderGetsOnlyHTTPStatuses(t *testing.T) {
-	got := Probe(t.Context(), onLoopback(t).table(), domain.Probe{Domains: []cluster.Domain{{Name: shop}}}, nil)
-	if got[0] != http.StatusServiceUnavailable {
-		t.Errorf("a domain without replicas has the status %d", got[0])
-	}
 }

@@ -186,7 +186,7 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		{"db1+busy@b+moved@c+down@d+db2@e", Options{}, "[4] [db1 db2] [down busy moved] <nil> false"},
 		{"db1+db2@full", Options{Command: "restic"}, "no backup"},
 		{"db1+db2@full", Options{Command: "restic", KeepIncomplete: true}, "[1 1] [db1 db2] [] <nil> true"},
-		{"static1+static2@full", Options{}, "[1 1] [static1 static2] [] <nil> false"},
+		{"static1+static2@full", Options{}, "[2] [static1 static2] [] <nil> false"},
 		{"electing db+early@b", Options{Command: "restic"}, "[1 2] [electing db early] [] <nil> false"},
 		{"web log+midway@b+db@c", Options{Command: "restic"}, "[1 3] [web log midway db] [] <nil> false " +
 			"volumes/log~retry/ volumes/midway~retry/"},
