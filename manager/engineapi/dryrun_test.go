@@ -107,7 +107,7 @@ func TestDryRun(t *testing.T) {
 		},
 	)
 	has(a, "network back would be created", "service big would be created",
-		"1 task would have to wait, because no node can run more:", "not on vm1: needs 1 PiB of memory, 2 GiB free")
+		"1 task would have to wait, because no node can run more:", "not on vm1: needs 1024 TiB of memory, 2 GiB free")
 
 	if s := plan(dryrun.Request{Remove: []string{"web"}}).Services[0]; s.Action != "remove" || len(s.Stop) != 2 {
 		t.Errorf("remove: %+v", s)

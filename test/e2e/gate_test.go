@@ -18,7 +18,8 @@ func TestTheGateTouchesEverySubsystem(t *testing.T) {
 	for _, file := range files {
 		source.WriteString(readFile(t, file))
 	}
-	touched := []string{"base", "testkit"} // they are tools, not capabilities
+	// The first three are tools, not capabilities. The gate runs the browser tests of ui.
+	touched := []string{"base", "lab", "testkit", "ui"}
 	for line := range strings.Lines(readFile(t, "gate.txt")) {
 		words := strings.Fields(line)
 		if len(words) == 0 || words[0] == "#" {

@@ -72,7 +72,7 @@ var pureImports = []string{
 	"github.com/docker/docker/api/types/container", "github.com/docker/docker/api/types/mount",
 	"github.com/docker/docker/api/types/network", "github.com/docker/docker/api/types/swarm",
 	"github.com/docker/go-units", "github.com/tidwall/btree", "github.com/xrash/smetrics", "golang.org/x/net/idna",
-	"github.com/docker/docker/api/types/versions", "github.com/docker/go-connections/nat",
+	"github.com/docker/docker/api/types/versions", "github.com/docker/go-connections/nat", "net/url",
 }
 
 // importers lists, for each foreign package that must stay behind one of ours, who may import it.

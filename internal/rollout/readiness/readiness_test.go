@@ -93,7 +93,8 @@ func TestOnlyUpdatesCompare(t *testing.T) {
 func TestAPausedUpdateProtectsAReplicaThatStartedLate(t *testing.T) {
 	svc, old := version(2, "80"), task("old", version(1, "80"), swarm.TaskStateRunning)
 	svc.UpdateStatus.State, old.Details = swarm.UpdateStatePaused, &cluster.StatusDetails{Cause: cluster.CauseReadyTimeout}
-	if got, _ := readiness.Of(snapshot(readyNode(), old), svc, task("new", svc, swarm.TaskStateAssigned), nil); got.Lenient {
+	got, _ := readiness.Of(snapshot(readyNode(), old), svc, task("new", svc, swarm.TaskStateAssigned), nil)
+	if got.Lenient {
 		t.Error("a replica of the failed version would run without meeting the baseline")
 	}
 }
