@@ -96,7 +96,7 @@ func (i *certIssuer) sign(
 	ctx context.Context, c *cluster.Cluster, g identity.Grant, role identity.Role, req identity.IssueRequest,
 ) (identity.IssueResponse, error) {
 	id := identity.Identity{NodeID: g.NodeID, ClusterID: c.ID, Role: role}
-	cert, err := i.m.authority.Replace(ctx, c, []byte(req.CSR), id, req.Current)
+	cert, err := i.m.authority.Sign(ctx, c, []byte(req.CSR), id, req.Current)
 	if err != nil {
 		return identity.IssueResponse{}, err
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/backup"
-	"github.com/miniswarm/miniswarm/node/internal/recovery"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
@@ -62,14 +61,4 @@ func (n *Node) Backup(ctx context.Context, secret string, w io.Writer) error {
 	}
 	n.cfg.Logger.Info("backup written", "index", export.Index)
 	return nil
-}
-
-// CheckBackup reads a backup to its end, like a recovery, and returns its description. Errors name the offset of
-// damage.
-func CheckBackup(r io.Reader, secret backup.Secret) (*backup.Manifest, error) {
-	source, err := recovery.ReadBackup(r, secret)
-	if err != nil {
-		return nil, err
-	}
-	return source.Backup, nil
 }

@@ -163,8 +163,9 @@ func TestRecoverFromBackupOnNewMachine(t *testing.T) {
 	})
 	must(t, err)
 	data := backUp(t, c.nodes[1], key) // any manager will do
-	m, err := CheckBackup(bytes.NewReader(data), key)
+	source, err := recovery.ReadBackup(bytes.NewReader(data), key)
 	must(t, err)
+	m := source.Backup
 	if m.NodeID != c.nodes[1].Info().NodeID || len(m.Members) != 3 || m.Objects["config"] != 1 {
 		t.Errorf("the backup is of %+v", m)
 	}

@@ -137,13 +137,6 @@ func TestFilterText(t *testing.T) {
 }
 
 func TestSize(t *testing.T) {
-	for bytes, want := range map[int64]string{0: "0 B", 1023: "1023 B", 1536: "1.5 KiB", 512 << 20: "512 MiB",
-		-1 << 30: "-1 GiB",
-		3 << 40:  "3 TiB", 5000 << 40: "5000 TiB"} {
-		if got := FormatBytes(bytes); got != want {
-			t.Errorf("FormatBytes(%d) = %q, want %q", bytes, got, want)
-		}
-	}
 	// Where rounding would hide the difference, the bytes are shown.
 	n := newNode("a")
 	n.Description.Resources.MemoryBytes = 1<<30 - 1

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/humanize"
 )
 
 // Resources are amounts of what tasks can reserve.
@@ -86,6 +85,3 @@ func CompareNames(a, b string) int {
 
 // FormatCPUs formats billionths of a CPU as the scheduler's explanations do: "0.5".
 func FormatCPUs(nano int64) string { return cpus(nano) }
-
-// FormatBytes formats a size as the scheduler's explanations do: "1.5 GiB".
-func FormatBytes(bytes int64) string { return humanize.Bytes(bytes) }

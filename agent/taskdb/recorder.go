@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/pacing"
@@ -48,9 +46,6 @@ func NewRecorder(log *slog.Logger) *Recorder {
 		networks: map[string]*cluster.Network{},
 	}
 }
-
-// PutTask saves a task with its status.
-func (r *Recorder) PutTask(t *cluster.Task, st swarm.TaskStatus) { r.Put(Task{Task: t, Status: st}) }
 
 // Put saves a task.
 func (r *Recorder) Put(t Task) { r.change(func() { r.tasks[t.Task.ID] = &t }) }

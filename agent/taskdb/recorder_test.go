@@ -18,8 +18,8 @@ func TestRecorderWritesFailedChangesAgain(t *testing.T) {
 	newTask := func(id string) *cluster.Task { return &cluster.Task{Task: swarm.Task{ID: id}} }
 	status := func(s swarm.TaskState) swarm.TaskStatus { return swarm.TaskStatus{State: s} }
 	r := NewRecorder(nil)
-	r.PutTask(newTask("a"), status(swarm.TaskStateReady))
-	r.PutTask(newTask("a"), status(swarm.TaskStateRunning))
+	r.Put(Task{Task: newTask("a"), Status: status(swarm.TaskStateReady)})
+	r.Put(Task{Task: newTask("a"), Status: status(swarm.TaskStateRunning)})
 	r.RemoveTask("gone")
 	r.PutNetwork(&cluster.Network{VNI: 1})
 	r.PutManagers([]protocol.ManagerAddr{{Addr: "m"}})

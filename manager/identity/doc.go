@@ -34,7 +34,7 @@
 // [Authority.SignOwn].
 //
 // A certificate that is not valid yet is renewed in the same ways. Its replacement is provisional: it also covers the
-// old period, so a clock that is behind takes nothing away. See [Authority.Replace].
+// old period, so a clock that is behind takes nothing away. See [Authority.Sign].
 //
 // # CA rotation
 //

@@ -303,14 +303,14 @@ func TestExternalCASignsForAMachineWithoutCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.Sign(t.Context(), c, csr, testIdentity); err == nil ||
+	if _, err := a.Sign(t.Context(), c, csr, testIdentity, Period{}); err == nil ||
 		!strings.Contains(err.Error(), "a new machine has no certificate yet") {
 		t.Errorf("by one that wants to see a certificate: %v", err)
 	}
 	e.mu.Lock()
 	e.anybody = true
 	e.mu.Unlock()
-	if _, err := a.Sign(t.Context(), c, csr, testIdentity); err != nil {
+	if _, err := a.Sign(t.Context(), c, csr, testIdentity, Period{}); err != nil {
 		t.Error(err)
 	}
 }
@@ -411,7 +411,8 @@ func TestExternalCASignsAndIsChecked(t *testing.T) {
 		}, "429 Too Many Requests: busy"},
 	} {
 		e.set(tc.forge, tc.respond)
-		if cert, err := a.Sign(t.Context(), a.c, csr, testIdentity); err == nil || !strings.Contains(err.Error(), tc.words) {
+		cert, err := a.Sign(t.Context(), a.c, csr, testIdentity, Period{})
+		if err == nil || !strings.Contains(err.Error(), tc.words) {
 			t.Errorf("%s: %v, want %q; signed:\n%s", name, err, tc.words, cert)
 		}
 	}
@@ -440,7 +441,7 @@ func TestExternalCASignsAndIsChecked(t *testing.T) {
 		t.Errorf("taking the external CA's key over: %v", err)
 	}
 	a.c.RootCAKey, a.c.Spec.CAConfig.ExternalCAs = nil, nil
-	if _, err := a.Sign(t.Context(), a.c, csr, testIdentity); !errors.As(err, new(*StatusError)) {
+	if _, err := a.Sign(t.Context(), a.c, csr, testIdentity, Period{}); !errors.As(err, new(*StatusError)) {
 		t.Errorf("with nobody to sign: %v", err)
 	}
 }

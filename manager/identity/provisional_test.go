@@ -27,7 +27,7 @@ func TestRenewerReplacesACertificateFromTheFuture(t *testing.T) {
 						if time.Now().Before(back) {
 							return IssueResponse{}, ErrUnreachable
 						}
-						cert, err := a.Replace(ctx, a.c, csr, testIdentity, a.store.Current().Period())
+						cert, err := a.Sign(ctx, a.c, csr, testIdentity, a.store.Current().Period())
 						return IssueResponse{Certificate: string(cert)}, err
 					}}))
 				go func() { _ = r.Run(t.Context()) }()

@@ -71,7 +71,7 @@ func (a *authority) sign(roots ...[]byte) (cert []byte, verified []bool) {
 		a.t.Fatal(err)
 	}
 	a.lastKey = keyPEM
-	cert, err = a.Sign(a.t.Context(), a.c, csr, testIdentity)
+	cert, err = a.Sign(a.t.Context(), a.c, csr, testIdentity, Period{})
 	if err != nil {
 		a.t.Fatal(err)
 	}

@@ -70,13 +70,10 @@ func HasKey(c *cluster.Cluster) bool {
 // As in Docker Swarm, an external CA that is configured for the root signs in place of the managers' own key. Its
 // response is checked. During a rotation the cross-signed root follows the certificate, so that nodes that trust either
 // root accept it.
-func (a *Authority) Sign(ctx context.Context, c *cluster.Cluster, csrPEM []byte, id Identity) ([]byte, error) {
-	return a.Replace(ctx, c, csrPEM, id, Period{})
-}
-
-// Replace is like [Authority.Sign] for a node whose certificate is valid during current. If that period has not begun,
-// the managers' own key signs a provisional certificate, which also covers it.
-func (a *Authority) Replace(
+//
+// current is when the node's present certificate is valid, if it has one. If that period has not begun, the managers'
+// own key signs a provisional certificate, which also covers it.
+func (a *Authority) Sign(
 	ctx context.Context, c *cluster.Cluster, csrPEM []byte, id Identity, current Period,
 ) ([]byte, error) {
 	rootPEM, keyPEM, crossSigned := signingRoot(c)

@@ -24,7 +24,7 @@ func (m *Machine) certify(
 	if err != nil {
 		return nil, err
 	}
-	certPEM, err := authority.Replace(ctx, c, csrPEM, id, current)
+	certPEM, err := authority.Sign(ctx, c, csrPEM, id, current)
 	switch external := len(r.ExternalCAs) > 0; {
 	case err != nil && external && r.HasKey:
 		r.NotSigned = err.Error()
