@@ -51,6 +51,10 @@ func (c *chaos) closePrivate(ctx context.Context) {
 		"--publish-rm", "8000", "--publish-add", "127.0.0.1:8070:8000", chaosStack+"_private")
 	eventually(c.t, "all nodes refuse strangers", c.limit, func() error { return c.visitAllAsStranger(ctx) })
 	c.closedAt = time.Now()
+	// The next deployment or rollback records this update as a release, to which a later rollback may return.
+	if c.releases["2"] == nil {
+		c.releases["2"] = c.releases["1"].about("version")
+	}
 }
 
 func (c *chaos) visitAllAsStranger(ctx context.Context) error {
