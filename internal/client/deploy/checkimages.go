@@ -46,7 +46,8 @@ func (d *deployment) missingImages(ctx context.Context) []api.Problem {
 		mayHideAnother := d.isPushed(spec) && !d.keepsImage(spec)
 		needsNoRegistry := isOff || d.ResolveImage == "never"
 		mayComeLater := !exists && !isScheduled && needsNoRegistry
-		if seen[key] || slices.Contains(d.unbuilt, image) || (isAvailable || mayComeLater) && !mayHideAnother {
+		needsCheck := mayHideAnother || !isAvailable && !mayComeLater
+		if !needsCheck || seen[key] || slices.Contains(d.unbuilt, image) {
 			continue
 		}
 		seen[key] = true

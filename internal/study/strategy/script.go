@@ -159,7 +159,7 @@ func (s *Script) Begin(snap *cluster.Snapshot, print func(string)) scheduler.Sco
 			}
 			if err != nil {
 				e := s.locateError(err)
-				e.Service, e.Node = t.ServiceAnnotations.Name, nodeName(nodes[i].Node)
+				e.Service, e.Node = t.ServiceAnnotations.Name, nodes[i].Node.Name()
 				s.budget.recordError(e)
 				return nil, e
 			}

@@ -60,7 +60,7 @@ type node struct {
 }
 
 var nodeFields = map[string]func(node) value{
-	"name":           func(n node) value { return starlark.String(nodeName(n.Node)) },
+	"name":           func(n node) value { return starlark.String(n.Node.Name()) },
 	"labels":         func(n node) value { return dict(n.Node.Spec.Labels, text) },
 	"role":           func(n node) value { return starlark.String(n.Node.Spec.Role) },
 	"cpus":           func(n node) value { return cores(n.Node.Description.Resources.NanoCPUs) },
@@ -78,13 +78,11 @@ var nodeFields = map[string]func(node) value{
 func nodeValues(snap *cluster.Snapshot, nodes []scheduler.NodeState) starlark.Tuple {
 	records, all := make([]record[node], len(nodes)), make(starlark.Tuple, len(nodes))
 	for i := range nodes {
-		records[i] = record[node]{kind: "node", name: nodeName(nodes[i].Node), of: node{&nodes[i], snap}, fields: nodeFields}
+		records[i] = record[node]{kind: "node", name: nodes[i].Node.Name(), of: node{&nodes[i], snap}, fields: nodeFields}
 		all[i] = &records[i]
 	}
 	return all
 }
-
-func nodeName(n *cluster.Node) string { return cmp.Or(n.Description.Hostname, n.ID) }
 
 func (n node) servicesByName() map[string]int {
 	tasks := make(map[string]int)

@@ -110,7 +110,7 @@ func (c *conversation) activate() error {
 			return err
 		}
 	}
-	if r.Host.Path == "" && r.Directory != "" { // stored by 0.7, which moved only directories that it had created
+	if r.Host.Path == "" && r.Directory != "" { // Stored by 0.7, which moved only directories that it had created
 		r.Host.Volume, r.Host.Path, r.Host.Created = c.req.Volume, r.Directory, true
 	}
 	c.req.Paths = []volumecopy.HostPath{r.Host}
