@@ -83,7 +83,12 @@ func TestASingleReplicaWaitsForAWorkerThatReportsNoWrites(t *testing.T) {
 			n.Description = cluster.WithFeatureLevel(n.Description, level)
 			s.commit(cluster.UpdateOf(&n))
 		}
-		setLevel(6)
+		if isWorthWaitingFor(s.state.Snapshot(), &task) {
+			t.Error("a volume that is known to be unwritten counts as data")
+		}
+		if setLevel(6); !isWorthWaitingFor(s.state.Snapshot(), &task) {
+			t.Error("a volume whose writes are unknown counts as empty")
+		}
 		s.runScript(script)
 		if s.run(time.Hour); s.runsOn("db") != before {
 			t.Errorf("%s, before the upgrade:\n%s", script, s.table("db"))

@@ -189,6 +189,41 @@ func TestTheLeaderDecidesAboutErrorsThatPersist(t *testing.T) {
 	}
 }
 
+// The last good version may have had the same broken redirect, which 0.6 did not follow for its baseline.
+func TestABaselineWithoutAStatusFollowsNoRedirect(t *testing.T) {
+	for baselineStatus, wantReady := range map[int]bool{0: true, 200: false} {
+		withBench(t, func(b *bench) {
+			r := newReadyBench(b, fake.Program{}, always(8000, 302))
+			b.rt.Dial = func(context.Context, string, int, uint16) (net.Conn, error) {
+				client, server := net.Pipe()
+				go redirectToAnError(server)
+				return client, nil
+			}
+			e := protocol.Expectation{
+				Target: protocol.Target{Domain: shopDomain}, Response: protocol.Answers, Status: baselineStatus,
+			}
+			r.c.Readiness.Set(protocol.Readiness{
+				Timeout: time.Minute, Domains: []cluster.Domain{shopDomain},
+				Expected: []protocol.Expectation{e}, Revised: true,
+			})
+			b.must(r.c.Prepare(b.Context()))
+			if err := r.c.Start(b.Context()); (err == nil) != wantReady {
+				b.Errorf("with the status %d in the baseline: %v", baselineStatus, err)
+			}
+		})
+	}
+}
+
+func redirectToAnError(conn net.Conn) {
+	defer conn.Close()
+	status := http.StatusInternalServerError
+	if req, err := http.ReadRequest(bufio.NewReader(conn)); err == nil && req.RequestURI == shopDomain.Path {
+		status = http.StatusFound
+	}
+	fmt.Fprintf(conn, "HTTP/1.1 %d X\r\nLocation: /api/login\r\nContent-Length: 0\r\n\r\n", status)
+	_, _ = io.Copy(io.Discard, conn)
+}
+
 func TestAWaitingReplicaFollowsItsSettings(t *testing.T) {
 	corrected := shopDomain
 	corrected.Port = 80

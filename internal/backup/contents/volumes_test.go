@@ -35,6 +35,8 @@ func TestEveryOmittedVolumeIsReported(t *testing.T) {
 		return n
 	}
 	down := func(size int64) *cluster.Node { n := up(size); n.Status.State = swarm.NodeStateDown; return n }
+	unmeasured := down(0) // 0.3 reported this size for minutes after the first write
+	unmeasured.Description = cluster.WithFeatureLevel(unmeasured.Description, 2)
 	// ran returns a task of db in a slot, which has had a container on the node.
 	ran := func(slot int, node string, desired swarm.TaskState) *cluster.Task {
 		t := running(db, node)
@@ -104,6 +106,7 @@ func TestEveryOmittedVolumeIsReported(t *testing.T) {
 		{"a directory of a node that is down", objects{hostDir, down(1)}, nil,
 			"without volume db on a, missing /db in service s"},
 		{"down, unused and empty", objects{down(0)}, nil, "without volume db on a"},
+		{"down since 0.3", objects{unmeasured}, nil, "save db"},
 		{"down and unused", objects{down(1)}, nil, "save db"},
 		{"down and empty", objects{db, down(0)}, nil, "save db"},
 		{"excluded", objects{up(1)}, []string{"db", "typo"}, "cache volume db on a, warning"},

@@ -3,6 +3,7 @@ package projectmounts
 import (
 	"bytes"
 	"context"
+	"encoding/gob"
 	"errors"
 	"io/fs"
 	"os"
@@ -241,4 +242,26 @@ func (s *Store) obstacle(ctx context.Context, name, id string) error {
 		return errors.New(why)
 	}
 	return nil
+}
+
+// Running containers would lose a file that is replaced, if they mount it.
+func TestAListingOf06ReplacesNoUnchangedFile(t *testing.T) {
+	n := newNode(t)
+	first := n.send("a=1 same=1")
+	n.must(n.start(first, unadapted))
+	stored, _ := StoredListing(n.data(), first)
+	for path, file := range stored {
+		file.Text = false
+		stored[path] = file
+	}
+	var encoded bytes.Buffer
+	n.must(gob.NewEncoder(&encoded).Encode(stored))
+	n.must(os.WriteFile(listingFile(n.data(), first), encoded.Bytes(), 0o600))
+
+	before, _ := os.Stat(filepath.Join(n.data(), "same"))
+	n.must(n.start(n.send("a=2 same=1"), unadapted))
+	n.expect("a=2 same=1")
+	if after, _ := os.Stat(filepath.Join(n.data(), "same")); !os.SameFile(before, after) {
+		t.Error("the unchanged file was replaced")
+	}
 }

@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/docker/docker/api/types/container"
@@ -70,6 +71,15 @@ func TestDormantPolicy(t *testing.T) {
 	} {
 		if got := DormantPolicy(container.RestartPolicy{Name: c.policy}, c.state); got.Name != c.want {
 			t.Errorf("%s with %+v becomes %s, want %s", c.policy, c.state, got.Name, c.want)
+		}
+	}
+}
+
+// 0.9 gave the containers of a restored project "restart: always" back.
+func TestHowToStartSaysWhetherContainersStartAtBoot(t *testing.T) {
+	for want, b := range map[bool]*blog{true: newBlog(stopped, startsAtBoot), false: newBlog(stopped)} {
+		if got := HowToStart(*b.project); strings.Contains(got, "at the next boot") != want {
+			t.Errorf("starts at boot: %t; got %q", want, got)
 		}
 	}
 }

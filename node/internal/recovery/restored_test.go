@@ -161,6 +161,23 @@ func TestBackupsLackASkippedVolumeOfAGlobalServiceUntilItIsGivenUp(t *testing.T)
 	}
 }
 
+// Before format 3, a backup did not say which host paths it lacks.
+func TestTheReportNamesHostPathsThatAnOldBackupLacks(t *testing.T) {
+	state, s := cluster.NewState(), &cluster.Service{}
+	s.ID, s.Spec.Name, s.Spec.Labels = "service", "web", map[string]string{cluster.LabelStack: "shop"}
+	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{
+		{Type: mount.TypeBind, Source: "/srv/photos", Target: "/photos"},
+	}}
+	state.Restore(s)
+	for format, want := range map[int]string{2: "/photos in service web", 3: ""} {
+		w := &fullBackup{index: archive.Index{Format: format}}
+		r := w.describe(state.Snapshot(), cluster.NewState().Snapshot(), "new", nil)
+		if got := strings.Join(r.Unsaved, "\n"); got != want {
+			t.Errorf("a backup of format %d lacks %q, want %q", format, got, want)
+		}
+	}
+}
+
 func TestUnrestoredVolumesStayMarked(t *testing.T) {
 	for name, tc := range map[string]struct {
 		entry cluster.OutdatedVolume

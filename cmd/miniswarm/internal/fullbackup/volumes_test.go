@@ -217,12 +217,15 @@ func TestAPartialBackupOfAnEarlierReleaseIsIncomplete(t *testing.T) {
 	var file bytes.Buffer
 	out, err := archive.NewWriter(&file, "a passphrase", archive.Index{}, true)
 	if err == nil {
-		err = out.Close(archive.End{Unsaved: []archive.Omission{{What: "/photos"}}})
+		err = out.Close(archive.End{
+			Unsaved: []archive.Omission{{What: "/photos"}}, LeftOut: []archive.Omission{{What: "a link"}},
+		})
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r, err := Check(&file, backup.Secret{}); err != nil || len(r.Missing) != 1 || r.Err() == nil {
+	r, err := Check(&file, backup.Secret{})
+	if err != nil || len(r.Missing) != 1 || len(r.LeftOut) != 1 || r.Err() == nil {
 		t.Errorf("got %+v, %v", r, err)
 	}
 }
