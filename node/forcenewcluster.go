@@ -29,6 +29,7 @@ func (n *Node) forceNewCluster(ctx context.Context, req swarm.InitRequest) (node
 		return "", err
 	}
 	if req.AutoLockManagers {
+		n.current().awaitReady(ctx) // the stored description may be of a release that blocks changes
 		if err := turnOnAutolock(ctx, n.manager()); err != nil {
 			return "", fmt.Errorf("the cluster is recovered, but may not be locked: %w; "+
 				"run 'miniswarm update --autolock=true', then 'miniswarm unlock-key'", err)

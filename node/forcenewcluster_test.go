@@ -2,9 +2,14 @@ package node
 
 import (
 	"bytes"
+	"net/http"
+	"net/http/httptest"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 func TestInitSetsTheLockThatIsAskedFor(t *testing.T) {
@@ -39,5 +44,25 @@ func TestInitSetsTheLockThatIsAskedFor(t *testing.T) {
 				t.Error("a cluster that was locked has another key")
 			}
 		})
+	}
+}
+
+// Without a quorum, an upgraded manager could not report its version. Until it has, it blocks the change of the lock.
+func TestAForcedClusterIsLockedRightAfterAnUpgradeFrom09(t *testing.T) {
+	slowEngine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		time.Sleep(500 * time.Millisecond) // it delays that report
+		serveEmptyEngine(w, r)
+	}))
+	t.Cleanup(slowEngine.Close)
+	n := newNode(t, func(c *Config) {
+		unpackState(t, "testdata/releases/0.9/", c) // before other tests run: see TestReleasedFormats
+		c.Engine = "tcp://" + slowEngine.Listener.Addr().String()
+	})
+	t.Parallel()
+	run(t, n)
+	wait.For(t, "leader", func() bool { return isLeader(n) })
+	_, err := n.Init(t.Context(), swarm.InitRequest{ForceNewCluster: true, AutoLockManagers: true})
+	if must(t, err); !isLocked(n) {
+		t.Error("the cluster is not locked")
 	}
 }
