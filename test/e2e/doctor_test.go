@@ -197,7 +197,7 @@ func TestDoctor(t *testing.T) {
 			repair: func() error { return c.FreeDisk(ctx, "vm4") },
 			code:   2,
 			ask:    []string{"vm1"},
-			wants:  []wantFinding{{"vm4", "disk", "failure", "MiB free"}},
+			wants:  []wantFinding{{"vm4", "disk", "failure", "B free of"}},
 		},
 		{
 			name:   "a daemon is stopped",
