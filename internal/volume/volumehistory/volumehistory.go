@@ -182,7 +182,8 @@ func (a *adoption) keepOutdated(former string) {
 func (a *adoption) inherit(former string, now time.Time) {
 	for _, reported := range a.node.Volumes() {
 		v := a.record(reported.Name)
-		if (v != nil || a.isHome(reported.Name, former)) && !v.OutdatedOn(former) {
+		isTracked := v != nil || a.isHome(reported.Name, former)
+		if isTracked && !v.OutdatedOn(former) && !a.hasArrived(v) {
 			move(a.edit(reported.Name), former, a.node.ID, now)
 		}
 	}
@@ -193,6 +194,14 @@ func (a *adoption) inherit(former string, now time.Time) {
 			}
 		}
 	}
+}
+
+// hasArrived reports whether the node has got its volume from another node, as when a recovery on this machine has
+// restored one of several volumes of that name. v may be nil.
+func (a *adoption) hasArrived(v *cluster.Volume) bool {
+	return v != nil && slices.ContainsFunc(v.Outdated, func(o cluster.OutdatedVolume) bool {
+		return o.MovedTo == a.node.ID
+	})
 }
 
 // isKnown reports whether the cluster has a node, or expects data on it.

@@ -158,6 +158,25 @@ func TestAMachineThatJoinsAgainKeepsItsStandbyCopies(t *testing.T) {
 	}
 }
 
+// 'recover --all' has run on the machine of node a, and has restored the volume of node b. The replica of a would
+// otherwise run on the data of another replica.
+func TestARestoredVolumeDoesNotPassForTheMachinesFormerOne(t *testing.T) {
+	c, task, state := &cluster.Cluster{Epoch: 2}, &cluster.Task{}, cluster.NewState()
+	c.ID, task.ID, task.Labels = "cluster", "task", map[string]string{cluster.LabelVolumeNode: "a"}
+	task.Spec.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "db"}}}
+	state.Restore(c)
+	state.Restore(task)
+	state.Restore(&cluster.Volume{Name: "db", Outdated: []cluster.OutdatedVolume{{Node: "b", MovedTo: "new"}}})
+	h := protocol.VolumeHistory{ClusterID: c.ID, Nodes: proofs("a"), Hostname: "vm1"}
+	changes := Adopt(state.Snapshot(), node("new", "vm1", swarm.NodeStateReady, "db"), h, now)
+	if _, err := state.Apply(&cluster.Txn{Time: now, Changes: changes}, 1); err != nil {
+		t.Fatal(err)
+	}
+	if v := state.Snapshot().Volume("db"); v.Follow("a") != "a" || v.Follow("b") != "new" {
+		t.Errorf("the moves are %+v", v.Outdated)
+	}
+}
+
 // The backup has only a record of the node that the machine was before its last join.
 func TestAnOldCopyStaysOutdatedOnARemovedNodesMachine(t *testing.T) {
 	c, state := &cluster.Cluster{Epoch: 2}, cluster.NewState()
