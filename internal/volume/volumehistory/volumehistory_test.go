@@ -177,6 +177,16 @@ func TestARestoredVolumeDoesNotPassForTheMachinesFormerOne(t *testing.T) {
 	}
 }
 
+func TestAVolumeThatTheClusterHasNeverUsedGetsNoRecord(t *testing.T) {
+	c, state := &cluster.Cluster{}, cluster.NewState()
+	c.ID = "cluster"
+	state.Restore(c)
+	h := protocol.VolumeHistory{ClusterID: c.ID, Nodes: proofs("a"), Hostname: "vm1"}
+	if changes := Adopt(state.Snapshot(), node("new", "vm1", swarm.NodeStateReady, "db"), h, now); len(changes) > 0 {
+		t.Errorf("got the changes %+v", changes)
+	}
+}
+
 // The backup has only a record of the node that the machine was before its last join.
 func TestAnOldCopyStaysOutdatedOnARemovedNodesMachine(t *testing.T) {
 	c, state := &cluster.Cluster{Epoch: 2}, cluster.NewState()
