@@ -83,6 +83,23 @@ func TestOnTheWire(t *testing.T) {
 	}
 }
 
+// A daemon remembers the endpoints that worked. That does not show that they still do.
+func TestARestartedNodeReportsOnlyTunnelsThatAnswer(t *testing.T) {
+	c := newTunnelCluster(t, options{hosts: 2}, backID)
+	c.awaitTunnels()
+	first, second := c.hosts[0], c.hosts[1]
+	first.close()
+	second.close()
+	first.start()
+	c.applyTo(first)
+	if p, ok := first.mesh.Stats().Tunnel.Peers[second.name]; !ok || p.Answers {
+		t.Errorf("the tunnel to a stopped node: listed %v, %+v", ok, p)
+	}
+	second.start()
+	c.apply()
+	c.awaitTunnels()
+}
+
 func TestKeysChangeUnderLoad(t *testing.T) {
 	c := newTunnelCluster(t, options{hosts: 3}, ingressID, backID)
 	all := c.replicas(ingressID, 1, 2, 3)

@@ -34,8 +34,9 @@ type path struct {
 	endpoints []netip.AddrPort
 	try       netip.AddrPort
 
-	responds bool
-	misses   int // rounds without a response
+	// responds chooses the route, so it begins with what a former process found. heard is set by the first response.
+	responds, heard bool
+	misses          int // rounds without a response
 
 	// mtu is the size of the largest packet that fits into the tunnel. limit follows from the machine's route.
 	mtu, limit int
@@ -58,6 +59,9 @@ func (p *path) setEndpoints(all []netip.AddrPort) {
 	}
 	p.endpoints, p.due = all, time.Time{}
 }
+
+// answers reports whether pings of this process show that the path works.
+func (p *path) answers() bool { return p.responds && p.heard }
 
 func (p *path) setLimit(limit int) {
 	if limit != p.limit {
@@ -104,7 +108,7 @@ func (p *path) finish(now time.Time) bool {
 	case p.largest < p.mtu:
 		p.searching, p.found = searchRounds, 0
 	}
-	if p.responds, p.misses = true, 0; p.searching == 0 {
+	if p.responds, p.heard, p.misses = true, true, 0; p.searching == 0 {
 		p.due = now.Add(pingInterval)
 	}
 	return true

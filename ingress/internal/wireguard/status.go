@@ -65,7 +65,8 @@ func (t *Tunnel) publish() {
 	for id, p := range t.peers {
 		via := t.via(p)
 		status := PeerStatus{
-			Endpoint: via.endpoint, Answers: via.responds, Silent: via.misses >= silentAfter, MTU: via.mtu - VXLANOverhead,
+			Endpoint: via.endpoint, MTU: via.mtu - VXLANOverhead,
+			Answers: via.answers(), Silent: via.misses >= silentAfter,
 		}
 		if via != p {
 			status.Relay = t.relay

@@ -135,10 +135,10 @@ func (t *Tunnel) collect(now time.Time) (changed bool) {
 	responses := t.pinger.responses()
 	for _, p := range t.peers {
 		p.largest = max(p.largest, responses[p.number.ping()])
-		responded, mtu := p.responds, p.mtu
+		answered, mtu := p.answers(), p.mtu
 		if p.finish(now) {
 			p.setLimit(routeLimit(p.endpoint))
-			changed = changed || p.responds != responded || p.mtu != mtu || p.try.IsValid() || p.misses == silentAfter
+			changed = changed || p.answers() != answered || p.mtu != mtu || p.try.IsValid() || p.misses == silentAfter
 		}
 		changed = changed || p.alive && p.next != wgtypes.Key{}
 	}
