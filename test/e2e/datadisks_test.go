@@ -64,7 +64,7 @@ func TestUnmountedDataDisk(t *testing.T) {
 	s.exits(t, 0, s.deploy)
 	before := s.waitRunning(t, "app_db", 1)
 	s.upgrade(t, "vm1", level7Release)
-	s.waitAllReady(t)
+	s.waitUpgraded(t)
 	s.exits(t, 0, s.deploy, "unchanged")
 	expectSameContainers(t, before, s.waitRunning(t, "app_db", 1))
 

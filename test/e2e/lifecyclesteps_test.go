@@ -63,10 +63,11 @@ func (w *lifecycle) upgradeFrom(t *testing.T, commit string) {
 	w.records.take() // what it has seen so far tells of the earlier release
 	before := w.containers(t)
 	w.must(t, "backup", filepath.Join(t.TempDir(), "before-upgrade.backup"))
-	if commit == level7Release {
-		w.allowSilence(t) // as the manual advises, because 0.8 cannot ask the leader to wait for its restart
+	if commit == latestRelease {
+		w.nodeByNode(t, func(host string) { w.upgrade(t, host, commit) })
+	} else {
+		w.upgradeAtOnce(t) // only neighboring releases run together
 	}
-	w.nodeByNode(t, func(host string) { w.upgrade(t, host, commit) })
 	w.must(t, "stack", "deploy")
 	expectSameContainers(t, before, w.containers(t))
 }

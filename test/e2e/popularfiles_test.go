@@ -7,9 +7,6 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/client/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/lab"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
@@ -39,13 +36,7 @@ func TestInitServicesHostPIDAndLongNames(t *testing.T) {
 	deploy()
 	before := []replica{one("monitor"), one("worker")}
 	c.upgrade(t, "vm1", ignoresPID)
-	eventually(t, "the node has reported its new version", stepTimeout, func() error {
-		reply, err := daemonclient.Check(t.Context(), c.swarm("vm1"), api.CheckRequest{})
-		if err == nil && reply.FeatureLevel < cluster.CurrentFeatureLevel {
-			return errors.New("it counts as an old manager")
-		}
-		return err
-	})
+	c.waitUpgraded(t)
 	file := writeFile(t, "compose.yml", strings.ReplaceAll(text, "IMAGE", c.witness+":1"))
 	c.exits(t, 1, "stack deploy -c "+file+" app", "services.monitor.pid: each node", "--allow privileged")
 	expectSameContainers(t, before, []replica{one("monitor"), one("worker")})

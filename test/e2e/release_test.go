@@ -61,6 +61,34 @@ func (c *testCluster) upgrade(t *testing.T, host, commit string) {
 	}
 }
 
+// upgradeAtOnce stops the daemons of all managers, and starts them with this version.
+func (c *testCluster) upgradeAtOnce(t *testing.T) {
+	t.Helper()
+	for _, host := range c.managers {
+		must(t, c.StopDaemon(t.Context(), host))
+		c.runOn(t, host, "umount", "--lazy", c.binary)
+	}
+	for _, host := range c.managers {
+		must(t, c.StartDaemon(t.Context(), host))
+	}
+	c.waitUpgraded(t)
+}
+
+// waitUpgraded waits until no node counts as older than the previous release. A node is still Ready from before its
+// restart, so that state does not show that it has reported its version.
+func (c *testCluster) waitUpgraded(t *testing.T) {
+	t.Helper()
+	tooOld := "is older than " + cluster.MinFeatureLevel.MinVersion()
+	eventually(t, "all nodes have reported their upgrade", stepTimeout, func() error {
+		out, err := c.tryMiniswarm(t, "vm1", "doctor", "--format", "json")
+		if !strings.Contains(out, `"quorum"`) || strings.Contains(out, tooOld) {
+			return fmt.Errorf("doctor printed %s (%v)", out, err)
+		}
+		return nil
+	})
+	c.waitAllReady(t)
+}
+
 // restartAfter runs a command on a host, restarts its daemon, and returns the version that it reports.
 func (c *testCluster) restartAfter(t *testing.T, host string, command ...string) string {
 	t.Helper()

@@ -193,7 +193,7 @@ func upgradeWithData(t *testing.T, release string) *replicaStack {
 	for _, h := range s.c.hosts {
 		s.c.upgrade(t, h.Name, release)
 	}
-	s.c.waitAllReady(t)
+	s.c.waitUpgraded(t)
 	expectParts(t, s.export("data")+s.export("app-db"), "rows-a", "db-a")
 	expectNone(t, s.c.typed(t, "volume ls"), "app-conf", "unwritten", "next")
 	s.c.runScript(t, s.db.host, "docker volume prune -af || docker volume prune -f")

@@ -46,16 +46,8 @@ func TestUpgradeAllAtOnce(t *testing.T) {
 	}
 	write("1")
 
-	for _, host := range c.managers {
-		must(t, c.StopDaemon(t.Context(), host))
-		c.runOn(t, host, "umount", "--lazy", c.binary)
-	}
-	for _, host := range c.managers {
-		must(t, c.StartDaemon(t.Context(), host))
-	}
-	c.waitAllReady(t)
-	// This succeeds once all managers have reported their upgrade.
-	c.untilPrinted(t, "service create --detach --name late --mode global "+c.witness+":1", `^\w{25}\n`)
+	c.upgradeAtOnce(t)
+	c.typed(t, "service create --detach --name late --mode global", c.witness+":1")
 	c.waitRunning(t, "late", 3)
 	c.exits(t, 0, "stack history app", "succeeded")
 	for service, replicas := range before {
