@@ -15,6 +15,7 @@ func init() {
 	applications["rabbitmq"] = application{
 		files:        map[string]string{".env": "RABBITMQ_PASSWORD=secret\n"},
 		data:         "rabbitmq",
+		startsSlowly: true,
 		good:         edit{"rabbitmq.conf", "1800000", "3600000"},
 		crash:        edit{"rabbitmq.conf", "consumer_timeout", "consumer.timeout"}, // it ends after some seconds
 		crashPrints:  "consumer.timeout",

@@ -15,6 +15,7 @@ import (
 func init() {
 	applications["solr"] = application{
 		data:         "solr",
+		startsSlowly: true,
 		good:         edit{"compose.yml", "HEAP: 256m", "HEAP: 300m"},
 		crash:        edit{"compose.yml", "m\n    volumes:", "mb\n    volumes:"}, // Java does not know that unit for its heap
 		crashPrints:  "Invalid initial heap size",

@@ -44,6 +44,7 @@ type application struct {
 	oneOff       []string // the arguments of 'service run', with the service's whole name
 	oneOffPrints string
 
+	startsSlowly   bool   // beside other labs, it can take longer than connections wait or a replica may warm up
 	survivesBroken bool   // it serves during its broken releases
 	replicated     bool   // it serves while the node of any member is off
 	unsynced       bool   // it acknowledges records before it syncs them, so a power failure may lose the last ones

@@ -111,7 +111,10 @@ type lifecycle struct {
 }
 
 func newLifecycle(t *testing.T, name string) *lifecycle {
-	c := ownCluster(t, "week", lab.Options{Nodes: 4, DiskMiB: 16 << 10, EngineOnDisk: true})
+	if !applications[name].startsSlowly {
+		t.Parallel()
+	}
+	c := soleCluster(t, "week", lab.Options{Nodes: 4, DiskMiB: 16 << 10, EngineOnDisk: true}, "witness")
 	c.managers, c.workers = []string{"vm1", "vm2", "vm3"}, nil
 	return newLifecycleOn(t, c, name)
 }
