@@ -6,6 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
@@ -30,6 +31,22 @@ func TestOnlyCurrentAndUnusedDataIsRestored(t *testing.T) {
 	}
 	if b.db.Mounts[1].Lent = true; CheckRestore(*b.project, ReturnRequest{}) == nil {
 		t.Error("restored without the anonymous volume")
+	}
+}
+
+func TestWritesData(t *testing.T) {
+	for m, want := range map[api.ComposeMount]bool{
+		{Source: "blog_rows", Target: "/data"}:                      true,
+		{Source: "blog_rows", Target: "/data", ReadOnly: true}:      false,
+		{Source: "/srv/blog/data", Target: "/data"}:                 true,
+		{Source: "/srv/blog/nginx.conf", Target: "/etc/nginx.conf"}: false,
+		{Source: "/var/run/docker.sock", Target: "/docker.sock"}:    false,
+		{Source: "4f1c", Target: "/data", Anonymous: true}:          true,
+		{Source: "4f1c", Target: "/tmp", Anonymous: true}:           false,
+	} {
+		if got := WritesData(api.ComposeContainer{Mounts: []api.ComposeMount{m}}); got != want {
+			t.Errorf("%+v: got %t", m, got)
+		}
 	}
 }
 
